@@ -7,9 +7,12 @@ export class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
 
-/** Throws `AssertionError` with `message` unless `condition` holds. */
-export function assert(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new AssertionError(message);
+/**
+ * Throws `AssertionError` with `message` unless `condition` holds. Where that is asked for every request, a
+ * message with numbers in it is given as a function: to put it together takes longer than most steps do.
+ */
+export function assert(condition: boolean, message: string | (() => string)): asserts condition {
+  if (!condition) throw new AssertionError(typeof message === 'string' ? message : message());
 }
 
 /** For the `default` of an exhaustive switch: a new union member that is not handled does not compile. */

@@ -5,6 +5,8 @@
 /** A string in which each code unit is one byte, 0 to 255. Compares in byte order with `<`. */
 export type ByteString = string;
 
+/** The global one is a getter, which is called at each use: 25 ns, Node 20. */
+const { Buffer } = globalThis;
 const utf8Encoder = new TextEncoder();
 
 /** The UTF-8 bytes of `text`, or the bytes given. */
@@ -24,8 +26,24 @@ export function fromByteString(text: ByteString): Uint8Array {
 
 /** The same memory seen as a Node Buffer, without copying. */
 export function asBuffer(bytes: Uint8Array): Buffer {
-  if (Buffer.isBuffer(bytes)) return bytes;
+  if (bytes instanceof Buffer) return bytes;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+/**
+ * Room for so many bytes, not cleared. Few bytes share their memory with others, which takes a tenth of the
+ * time of memory of their own: for what does not stay long.
+ */
+export function pooledBytes(length: number): Buffer {
+  return Buffer.allocUnsafe(length);
+}
+
+/** The bytes, or those of a text in UTF-8, in such room. */
+export function pooledCopy(value: string | Uint8Array): Buffer {
+  if (typeof value === 'string') return Buffer.from(value);
+  const copy = pooledBytes(value.length);
+  copy.set(value);
+  return copy;
 }
 
 /** A copy that holds no reference to a larger buffer it may have been a view into. */
@@ -61,6 +79,48 @@ export function toHex(bytes: Uint8Array): string {
  */
 export function joinWords(high: number, low: number): number {
   return high === 0 ? low : high * 0x1_0000_0000 + low;
+}
+
+/** As `readInt32BE` in a third of its time, of bytes that are known to be there. */
+export function signedWordAt(source: Uint8Array, at: number): number {
+  const high = ((source[at] as number) << 8) | (source[at + 1] as number);
+  const low = ((source[at + 2] as number) << 8) | (source[at + 3] as number);
+  return (high << 16) | low;
+}
+
+/** The same without a sign. */
+export function wordAt(source: Uint8Array, at: number): number {
+  return signedWordAt(source, at) >>> 0;
+}
+
+/** Of two such words, the upper one first. */
+export function numberAt(source: Uint8Array, at: number): number {
+  return joinWords(wordAt(source, at), wordAt(source, at + 4));
+}
+
+/** The lower 32 bits of an integer, signed or not, big endian, into room that is known to be there. */
+export function writeWord(target: Uint8Array, value: number, at: number): void {
+  target[at] = value >> 24;
+  target[at + 1] = value >> 16;
+  target[at + 2] = value >> 8;
+  target[at + 3] = value;
+}
+
+/** Up to this length a loop is done before a call of Node's own code has begun. */
+const shortBytesMax = 24;
+
+/** Into room that is known to be there. Returns where it ends. */
+export function writeByteString(target: Buffer, text: ByteString, at: number): number {
+  const { length } = text;
+  if (length > shortBytesMax) return at + target.write(text, at, 'latin1');
+  for (let i = 0; i < length; i++) target[at + i] = text.charCodeAt(i);
+  return at + length;
+}
+
+/** Whether the bytes from `at` on begin with the text. */
+export function hasByteString(source: Uint8Array, text: ByteString, at: number): boolean {
+  for (let i = 0; i < text.length; i++) if (source[at + i] !== text.charCodeAt(i)) return false;
+  return true;
 }
 
 /** Not in constant time: never for secrets. */

@@ -23,20 +23,25 @@ export class Hash64 {
   /** Adds one integer of up to 53 bits. */
   number(value: number): this {
     this.word(value | 0);
-    this.word(Math.floor(value / 0x1_0000_0000) | 0);
+    this.word(value >>> 0 === value ? 0 : Math.floor(value / 0x1_0000_0000) | 0);
     return this;
   }
 
-  /** Adds the bytes and their count, so that neighbouring fields cannot run into each other. */
-  bytes(bytes: Uint8Array): this {
-    const whole = bytes.length & ~3;
-    if (!isLittleEndian || bytes.length > wordBytes.length) this.addWordsByByte(bytes, whole);
-    else this.addWordsByCopy(bytes, whole >> 2);
+  /**
+   * Adds the bytes from `start` to `end` and their count, so that neighbouring fields cannot run into each
+   * other.
+   */
+  bytes(bytes: Uint8Array, start = 0, end: number = bytes.length): this {
+    const length = end - start;
+    const whole = length & ~3;
+    const isCopied = isLittleEndian && length === bytes.length && length <= wordBytes.length;
+    if (isCopied) this.addWordsByCopy(bytes, whole >> 2);
+    else this.addWordsByByte(bytes, start, start + whole);
     this.length += whole >> 2;
     let rest = 0;
-    for (let i = whole; i < bytes.length; i++) rest = (rest << 8) | (bytes[i] as number);
+    for (let i = start + whole; i < end; i++) rest = (rest << 8) | (bytes[i] as number);
     this.word(rest);
-    this.word(bytes.length);
+    this.word(length);
     return this;
   }
 
@@ -74,10 +79,15 @@ export class Hash64 {
     return [finish(high ^ low), low];
   }
 
-  private addWordsByByte(bytes: Uint8Array, end: number): void {
+  /** The low one of them alone. */
+  lowWord(): number {
+    return finish(this.low ^ finish(this.high ^ this.length));
+  }
+
+  private addWordsByByte(bytes: Uint8Array, start: number, end: number): void {
     // In variables for the length of the loop: every value that is read goes through one of these two.
     let { high, low } = this;
-    for (let i = 0; i < end; i += 4) {
+    for (let i = start; i < end; i += 4) {
       const word =
         (bytes[i] as number) |
         ((bytes[i + 1] as number) << 8) |
