@@ -13,7 +13,7 @@
 //
 // Must never give out a version that no store can hold.
 
-import { joinWords } from '../base/bytes.js';
+import { joinWords, writeByteString, writeWord } from '../base/bytes.js';
 import { kvLimits } from '../kv/commands.js';
 import type { SavedVersion } from '../kv/saved/types.js';
 import type { Moment } from '../kv/tables/moments.js';
@@ -54,16 +54,15 @@ export function encodeVersions(versions: readonly SavedVersion[]): Uint8Array {
 function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
   const { revision, sub, key, value } = version;
   writeNumber(body, revision, at);
-  body.writeUInt32BE(sub, at + 8);
+  writeWord(body, sub, at + 8);
   body[at + 12] = version.deleted ? deleted : written;
   body.writeUInt16BE(key.length, at + 13);
-  body.write(key, at + headBytes, 'latin1');
-  const next = at + headBytes + key.length;
+  const next = writeByteString(body, key, at + headBytes);
   if (version.deleted) return next;
   writeNumber(body, version.createRevision, next);
   writeNumber(body, version.version, next + 8);
   writeNumber(body, version.leaseId, next + 16);
-  body.writeUInt32BE(value.length, next + 24);
+  writeWord(body, value.length, next + 24);
   body.set(value, next + writtenBytes);
   return next + writtenBytes + value.length;
 }

@@ -84,7 +84,7 @@ export class Change {
     const version = existing === undefined ? 1 : existing.version + 1;
     const historyLength = previous === undefined ? 1 : previous.historyLength + 1;
     const milestones = previous === undefined ? noMilestones : this.milestonesOf(previous);
-    const [hashHigh, hashLow] = hashRecord(key, value, createRevision, revision, version, leaseId);
+    const { 0: hashHigh, 1: hashLow } = hashRecord(key, value, createRevision, revision, version, leaseId);
     this.lease(key, existing === undefined ? 0 : existing.leaseId, leaseId);
     if (existing !== undefined) {
       this.content.subtract(existing.hashHigh, existing.hashLow);
@@ -110,8 +110,8 @@ export class Change {
       previousSub: previous === undefined ? 0 : previous.sub,
       previousValueBytes: previous === undefined ? 0 : previous.valueBytes,
       skips: skipsOf(historyLength, milestones),
-      clearsTombstone: known !== undefined && this.mayLeaveTombstone(key, known),
     });
+    if (known?.deleted === true) this.layers.active.clearTombstone(key);
   }
 
   /** Writes the tombstone of a key that exists. */
@@ -145,7 +145,6 @@ export class Change {
       previousSub: existing.sub,
       previousValueBytes: existing.valueBytes,
       skips: skipsOf(historyLength, milestones),
-      clearsTombstone: false,
     });
   }
 
@@ -186,11 +185,5 @@ export class Change {
   private milestonesOf({ milestones }: Head): Head['milestones'] {
     if (milestones.length === 0 || this.compactedRevision === 0) return milestones;
     return milestonesInReach(milestones, this.compactedRevision);
-  }
-
-  /** Whether the group being made must remove a `T/` record that an earlier group may have written. */
-  private mayLeaveTombstone(key: ByteString, previous: Head): boolean {
-    if (previous.deleted) return true;
-    return this.layers.clearsTombstone(key);
   }
 }

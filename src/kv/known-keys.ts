@@ -1,191 +1,235 @@
-// The newest state of keys, as far as it is in memory: of every key that a layer has, and of those that
-// the store was asked for or given lately, with small values, as far as there is room. One table for both,
-// so that a write looks its key up once. Must never hold anything but the newest state of a key, and must
-// decide nothing: a state machine that knows no key, as after each start, comes to the same results.
+// A cache of the newest state of keys that were read or written lately, with small values. It is two arrays
+// of bytes and no objects: as objects a key took 220 bytes, several times that until they were collected, and
+// every collection of garbage went over all of them. Must never hold anything but the newest state of a key,
+// and must decide nothing: a state machine that knows no key, as after each start, comes to the same results.
+//
+// Records lie one behind the other in a ring, and the oldest make room unless they were asked for since the
+// last round (the clock algorithm). An index leads to them, in which a key can be in one bucket only. A full
+// bucket forgets a key, so keys that were chosen to collide cost reads of the store and nothing else.
 
-import { toByteString, type ByteString } from '../base/bytes.js';
-import type { Revision } from './commands.js';
-import { noMilestones } from './records/milestones.js';
-import type { Head, Version } from './records/schema.js';
+import {
+  hasByteString,
+  pooledCopy,
+  wordAt,
+  writeByteString,
+  writeWord,
+  type ByteString,
+} from '../base/bytes.js';
+import { headBytes, readHead, writeHead, type Head } from './records/schema.js';
 
-/** The newest state of a key, in place: what is read of it is true until the next write of the key. */
-export class KnownKey implements Head {
-  readonly key: ByteString;
-  deleted = false;
-  modRevision: Revision = 0;
-  sub = 0;
-  createRevision: Revision = 0;
-  version = 0;
-  leaseId = 0;
-  valueBytes = 0;
-  hashHigh = 0;
-  hashLow = 0;
-  historyLength = 0;
-  milestones = noMilestones;
-  /** The same with its value, as long as a layer has it: then the key is not forgotten. */
-  newest: Version | undefined = undefined;
-  /** The number of that layer, the newest one that has the key, and the key's place in it. */
-  layerNumber = 0;
-  layerPlace = 0;
-  /**
-   * Of this version, when it was read from the store and is small. A string takes 16 bytes beside its own,
-   * an array of bytes 350.
-   */
-  value: ByteString | undefined = undefined;
-  /** Asked for since the hand was here last. */
-  isUsed = false;
-  /** Place among those that may be forgotten; -1 for one that a layer has, or that is forgotten. */
-  ringPlace = -1;
-  /** It had such a place when it was written. */
-  hadPlace = false;
+// A record: u32 its length, u32 its slot, u32 length of the key, u8 asked for in this round, u8 has its
+// value; then key, head, value, and perhaps room that is left from an earlier state.
+const slotAt = 4;
+const keyLengthAt = 8;
+const isUsedAt = 12;
+const hasValueAt = 13;
+const keyAt = 14;
 
-  constructor(key: ByteString) {
-    this.key = key;
-  }
+/** A slot is two words: the hash of a key, and where its record is plus 1; 0 when it is free. */
+const slotWords = 2;
+/** Eight slots: one line of a processor's cache. */
+const bucketWords = 16;
+/**
+ * Of all bytes there is one bucket for so many: with the smallest records two thirds of the slots are used.
+ */
+const bytesPerBucket = 512;
+const none = -1;
 
-  /** The key has another state; its value is not known yet. */
-  become(head: Head): void {
-    this.deleted = head.deleted;
-    this.modRevision = head.modRevision;
-    this.sub = head.sub;
-    this.createRevision = head.createRevision;
-    this.version = head.version;
-    this.leaseId = head.leaseId;
-    this.valueBytes = head.valueBytes;
-    this.hashHigh = head.hashHigh;
-    this.hashLow = head.hashLow;
-    this.historyLength = head.historyLength;
-    this.milestones = head.milestones;
-    this.value = undefined;
-  }
-}
-
-/** What a key takes in memory beside its own bytes and its value: estimated, Node 20. */
-const keyOverheadBytes = 224;
 /** Larger values are read from the store each time. */
 const valueBytesMax = 4_096;
+/** It takes no more until this much is full: most stores are small. */
+const firstBytesMax = 131_072;
 /**
- * Where there is no room, every eighth newcomer gets a place. Of more keys than there is room for, asked
+ * Where there is no room, every seventh newcomer gets a place. Of more keys than there is room for, asked
  * for in turn, each would otherwise push out another one that is asked for sooner than itself: all that
  * work, and never one that is still there.
  */
-const newcomersPerPlace = 8;
+const newcomersPerPlace = 7;
+/** Records that get another round while room is made for one: when all are in use, it must not take long. */
+const sparedMax = 64;
 
-/** Those that no layer has are forgotten by the clock algorithm: who is in use stays for another round. */
 export class KnownKeys {
   private readonly bytesMax: number;
-  private readonly keys = new Map<ByteString, KnownKey>();
-  /** Those that may be forgotten. */
-  private readonly ring: KnownKey[] = [];
-  private hand = 0;
-  /** Of those in the ring. */
-  private bytes = 0;
-  /** That came when there was no room. */
-  private newcomers = 0;
-  /** What was looked up last: a write asks for its key, and then changes it. */
-  private last: KnownKey | undefined;
+  private ring: Ring;
 
-  /** `bytesMax`: estimated, of what no layer has; 0 keeps nothing of that. */
+  /** `bytesMax`: of records and index together; 0 keeps nothing. */
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
+    this.ring = new Ring(Math.min(bytesMax, firstBytesMax));
   }
 
-  get(key: ByteString): KnownKey | undefined {
-    const known = this.find(key);
-    if (known !== undefined) known.isUsed = true;
-    return known;
+  get(key: ByteString): Head | undefined {
+    const { ring } = this;
+    const at = ring.find(key);
+    if (at === none) return undefined;
+    ring.records[at + isUsedAt] = 1;
+    return readHead(ring.records, at + keyAt + key.length);
   }
 
-  /** As `get`, and nobody is using it. */
-  find(key: ByteString): KnownKey | undefined {
-    if (this.last?.key === key) return this.last;
-    const known = this.keys.get(key);
-    if (known !== undefined) this.last = known;
-    return known;
+  /** A copy of the value of `head`, which is the newest state of the key, if that is here. */
+  valueOf(key: ByteString, head: Head): Uint8Array | undefined {
+    const { ring } = this;
+    const at = ring.find(key);
+    if (at === none || ring.records[at + hasValueAt] === 0) return undefined;
+    const valueAt = at + keyAt + key.length + headBytes(head);
+    return pooledCopy(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
 
-  /** The store has this newest state of a key that is not known. */
-  read(key: ByteString, head: Head): KnownKey {
-    const known = new KnownKey(key);
-    known.become(head);
-    if (!this.admits(known)) return known;
-    this.keys.set(key, known);
-    this.letGo(known);
-    return known;
+  /** This is the newest state of the key, as it was read or is written. To be told of every write. */
+  set(key: ByteString, head: Head): void {
+    if (this.ring.isFull && this.ring.bytes < this.bytesMax) this.ring = new Ring(this.bytesMax);
+    if (this.ring.find(key) !== none || this.ring.admits()) this.write(key, head, undefined);
   }
 
-  /** The value of the state that `known` tells of, as it was read and compared with its check. */
-  keepValue(known: KnownKey, value: Uint8Array): void {
-    if (value.length > valueBytesMax || known.value !== undefined || known.ringPlace < 0) return;
-    known.value = toByteString(value);
-    this.bytes += value.length;
-    this.makeRoom();
+  /** The value of the newest state, as it was read and compared with its check. */
+  keepValue(key: ByteString, head: Head, value: Uint8Array): void {
+    if (value.length <= valueBytesMax && this.ring.find(key) !== none) this.write(key, head, value);
   }
 
-  /** A layer has a newer state of the key, and holds it until `released`. */
-  written(version: Version): KnownKey {
-    const { key } = version;
-    let known = this.find(key);
-    if (known === undefined) {
-      known = new KnownKey(key);
-      this.keys.set(key, known);
-      this.last = known;
-    } else if (known.ringPlace >= 0) {
-      this.takeFromRing(known);
-      known.hadPlace = true;
+  private write(key: ByteString, head: Head, value: Uint8Array | undefined): void {
+    const { ring } = this;
+    const valueAt = keyAt + key.length + headBytes(head);
+    const at = ring.place(key, valueAt + (value?.length ?? 0));
+    if (at === none) return;
+    writeHead(ring.records, head, at + keyAt + key.length);
+    ring.records[at + hasValueAt] = value === undefined ? 0 : 1;
+    if (value !== undefined) ring.records.set(value, at + valueAt);
+  }
+}
+
+/** Where the records of keys are. A record counts as long as its slot leads to it. */
+class Ring {
+  readonly bytes: number;
+  readonly records: Buffer;
+  /** Each further record takes the room of others. */
+  isFull = false;
+  private readonly slots: Int32Array;
+  private readonly buckets: number;
+  // Records of this round lie before `next`, those of the last one from `oldest` to `end`.
+  private next = 0;
+  private oldest = 0;
+  private end = 0;
+  private newcomers = 0;
+  // What was looked up last: a write asks for its key, and then changes it.
+  private lastKey: ByteString | undefined;
+  private lastHash = 0;
+  private lastSlot = none;
+
+  constructor(bytes: number) {
+    this.bytes = bytes;
+    this.buckets = Math.max(1, Math.floor(bytes / bytesPerBucket));
+    this.slots = new Int32Array(this.buckets * bucketWords);
+    this.records = Buffer.allocUnsafeSlow(Math.max(0, bytes - this.slots.byteLength));
+  }
+
+  /** Whether a key that is not here may have a place. */
+  admits(): boolean {
+    if (!this.isFull) return true;
+    this.newcomers = (this.newcomers + 1) % newcomersPerPlace;
+    return this.newcomers === 0;
+  }
+
+  /** Where the record of the key is, or `none`. */
+  find(key: ByteString): number {
+    if (key !== this.lastKey) {
+      this.lastKey = key;
+      this.lastHash = hashOf(key);
+      this.lastSlot = this.slotOf(key, this.lastHash);
     }
-    known.become(version);
-    known.newest = version;
-    return known;
+    return this.lastSlot === none ? none : this.recordOf(this.lastSlot);
   }
 
-  /** No layer has the key any more: the store has it as it is. */
-  released(known: KnownKey): void {
-    known.newest = undefined;
-    known.layerNumber = 0;
-    if (known.hadPlace || this.admits(known)) this.letGo(known);
-    else this.forget(known);
-  }
-
-  private admits({ key }: KnownKey): boolean {
-    const hasRoom = this.bytes + key.length + keyOverheadBytes <= this.bytesMax;
-    return hasRoom || ++this.newcomers % newcomersPerPlace === 0;
-  }
-
-  private forget(known: KnownKey): void {
-    this.keys.delete(known.key);
-    if (this.last === known) this.last = undefined;
-  }
-
-  private letGo(known: KnownKey): void {
-    known.ringPlace = this.ring.push(known) - 1;
-    this.bytes += known.key.length + keyOverheadBytes;
-    this.makeRoom();
-  }
-
-  private takeFromRing(known: KnownKey): void {
-    const last = this.ring.pop() as KnownKey;
-    if (last !== known) {
-      this.ring[known.ringPlace] = last;
-      last.ringPlace = known.ringPlace;
+  /** A record for the key of at least this length. `none`: it is too long, and the key is forgotten. */
+  place(key: ByteString, length: number): number {
+    const { records, slots } = this;
+    const before = this.find(key);
+    if (before !== none) {
+      if (wordAt(records, before) >= length) return before;
+      slots[this.lastSlot + 1] = 0;
+      this.lastSlot = none;
     }
-    known.ringPlace = -1;
-    this.bytes -= known.key.length + keyOverheadBytes + (known.value?.length ?? 0);
+    if (length > records.length) return none;
+    const at = this.take(length);
+    const slot = this.slotFor(this.lastHash);
+    slots[slot] = this.lastHash;
+    slots[slot + 1] = at + 1;
+    this.lastSlot = slot;
+    writeWord(records, length, at);
+    writeWord(records, slot, at + slotAt);
+    writeWord(records, key.length, at + keyLengthAt);
+    records[at + isUsedAt] = 0;
+    writeByteString(records, key, at + keyAt);
+    return at;
   }
 
-  /** Ends after two rounds at most: the first one leaves nobody used. */
-  private makeRoom(): void {
-    while (this.bytes > this.bytesMax) {
-      if (this.hand >= this.ring.length) this.hand = 0;
-      const known = this.ring[this.hand] as KnownKey;
-      // Whoever takes its place came last, and has the whole round before it.
-      this.hand++;
-      if (known.isUsed) {
-        known.isUsed = false;
-        continue;
-      }
-      this.takeFromRing(known);
-      this.forget(known);
-    }
+  private recordOf(slot: number): number {
+    return (this.slots[slot + 1] as number) - 1;
   }
+
+  private slotOf(key: ByteString, hash: number): number {
+    const { records, slots } = this;
+    const first = (hash % this.buckets) * bucketWords;
+    for (let slot = first; slot < first + bucketWords; slot += slotWords) {
+      if (slots[slot] !== hash) continue;
+      const at = this.recordOf(slot);
+      if (at === none || wordAt(records, at + keyLengthAt) !== key.length) continue;
+      if (hasByteString(records, key, at + keyAt)) return slot;
+    }
+    return none;
+  }
+
+  /** A free one of its bucket; else that of a key which is not in use, if there is one. */
+  private slotFor(hash: number): number {
+    const first = (hash % this.buckets) * bucketWords;
+    const end = first + bucketWords;
+    for (let slot = first; slot < end; slot += slotWords) if (this.recordOf(slot) === none) return slot;
+    for (let slot = first; slot < end; slot += slotWords) {
+      if (this.records[this.recordOf(slot) + isUsedAt] === 0) return slot;
+    }
+    return first;
+  }
+
+  /** Room for a record, which is no longer than the ring. */
+  private take(length: number): number {
+    let spared = 0;
+    for (;;) {
+      const hasOlder = this.oldest < this.end;
+      if (this.next + length <= (hasOlder ? this.oldest : this.records.length)) break;
+      if (!hasOlder) this.beginRound();
+      else if (this.passOldest(spared < sparedMax)) spared++;
+    }
+    this.next += length;
+    return this.next - length;
+  }
+
+  private beginRound(): void {
+    this.isFull = true;
+    this.end = this.next;
+    this.next = 0;
+    this.oldest = 0;
+  }
+
+  /** The oldest record is forgotten, or, if that is returned, becomes the newest. */
+  private passOldest(maySpare: boolean): boolean {
+    const { records, slots, oldest: at } = this;
+    const slot = wordAt(records, at + slotAt);
+    this.oldest += wordAt(records, at);
+    if (this.recordOf(slot) !== at) return false;
+    if (!maySpare || records[at + isUsedAt] === 0) {
+      slots[slot + 1] = 0;
+      return false;
+    }
+    records[at + isUsedAt] = 0;
+    records.copyWithin(this.next, at, this.oldest);
+    slots[slot + 1] = this.next + 1;
+    this.next += this.oldest - at;
+    return true;
+  }
+}
+
+/** 31 bits: FNV-1a, with its upper bits mixed into the lower ones. */
+function hashOf(key: ByteString): number {
+  let hash = 0x811c_9dc5 | 0;
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);
+  return (hash ^ (hash >>> 15)) & 0x7fff_ffff;
 }

@@ -55,13 +55,16 @@ export interface Run {
 /** Begins an entry: its times, and the state hash chained to its index. */
 export function beginRun(entry: EntryToApply, base: EntryBase): Run {
   const { index, term, times } = entry;
-  assert(times !== undefined || entry.commands.length === 0, `entry ${index} has commands but no times`);
+  assert(
+    times !== undefined || entry.commands.length === 0,
+    () => `entry ${index} has commands but no times`,
+  );
   const effects = new Hash64(base.stateHigh, base.stateLow).number(index);
   let { clusterTimeMs, wallTimeMs, formatLevel } = base;
   if (times !== undefined) {
     assert(
       Number.isSafeInteger(times.clusterTimeMs) && Number.isSafeInteger(times.wallTimeMs),
-      `entry ${index} has times that are not integers below 2^53`,
+      () => `entry ${index} has times that are not integers below 2^53`,
     );
     // Neither time ever goes back, whatever a leader stamped.
     clusterTimeMs = Math.max(clusterTimeMs, times.clusterTimeMs);
@@ -69,7 +72,7 @@ export function beginRun(entry: EntryToApply, base: EntryBase): Run {
     effects.number(clusterTimeMs).number(wallTimeMs);
   }
   if (entry.formatLevel !== undefined) {
-    assert(index === 1, `entry ${index} names the first format level, which only the formation does`);
+    assert(index === 1, () => `entry ${index} names the first format level, which only the formation does`);
     formatLevel = entry.formatLevel;
     effects.number(formatLevel);
   }
@@ -91,10 +94,10 @@ export function beginRun(entry: EntryToApply, base: EntryBase): Run {
 /** The records that the run waits for. Throws CORRUPT. */
 export function provideTo(run: Run, range: StoreRange, records: readonly StoreRecord[]): void {
   const { load, needed } = run;
-  assert(load !== undefined && needed !== undefined, `entry ${run.index} waits for no range`);
+  assert(load !== undefined && needed !== undefined, () => `entry ${run.index} waits for no range`);
   assert(
     needed.start === range.start && needed.end === range.end && needed.limit === range.limit,
-    `entry ${run.index} waits for another range than the one provided`,
+    () => `entry ${run.index} waits for another range than the one provided`,
   );
   run.needed = undefined;
   load.provide(needed, records);

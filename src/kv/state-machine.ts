@@ -10,7 +10,7 @@ import { Change } from './change.js';
 import type { Command, CommandResult, KeyRecord, LeaseId, Revision } from './commands.js';
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
-import { Layers, type Layer } from './layers.js';
+import { Layers } from './layers.js';
 import {
   countKeys,
   readPage,
@@ -277,7 +277,7 @@ export class StateMachine {
     const { index, term, commands } = entry;
     assert(
       index === run.index && term === run.term,
-      `entry ${index} of term ${term} interrupts entry ${run.index} of term ${run.term}`,
+      () => `entry ${index} of term ${term} interrupts entry ${run.index} of term ${run.term}`,
     );
     if (run.needed !== undefined) return waitingStep(run);
     while (run.results.length < commands.length) {
@@ -416,7 +416,7 @@ export class StateMachine {
     });
     this.frozenIndex = this.visibleIndex;
     this.frozenCompactedRevision = this.visibleCompactedRevision;
-    return { [Symbol.iterator]: () => inOrder(layer, operations) };
+    return { [Symbol.iterator]: () => layer.operations(operations) };
   }
 
   /** The group of the last `freeze` is durable. */
@@ -488,7 +488,7 @@ export class StateMachine {
   private beginRun(entry: EntryToApply): Run {
     assert(
       entry.index === this.visibleIndex + 1,
-      `entry ${entry.index} is applied after ${this.visibleIndex}, not after ${entry.index - 1}`,
+      () => `entry ${entry.index} is applied after ${this.visibleIndex}, not after ${entry.index - 1}`,
     );
     if (entry.formatLevel !== undefined) {
       checkKnownLevel(entry.formatLevel, this.software, 'the cluster was formed at');
@@ -519,12 +519,6 @@ export class StateMachine {
     this.hashes.push(run.index, high, low);
     this.run = undefined;
   }
-}
-
-/** The keys of a group, then its tables and what it is the state of. */
-function* inOrder(layer: Layer, tables: readonly StoreOperation[]): Generator<StoreOperation> {
-  yield* layer.operations();
-  yield* tables;
 }
 
 function waitingStep({ needed }: Run): ApplyStep {

@@ -88,7 +88,8 @@ export interface OrderedStore {
    * from the first record of it on, and the rest without what it removes of history. Only one batch is under
    * way at a time. After an error nothing more may be written: the node stops. The operations may be made
    * while they are gone through, which may go on after the return, and may begin anew: they are the same each
-   * time until `done`. `isAwaited`: others do not go first, since somebody waits for just this.
+   * time until `done`, and after it their bytes may change. `isAwaited`: others do not go first, since
+   * somebody waits for just this.
    */
   writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited?: boolean): void;
   /**

@@ -49,11 +49,11 @@ describe('a change', () => {
     expect(layers.head('a')).toMatchObject(again);
     expect(layers.versionInMemory('a')).toMatchObject({
       ...again,
-      clearsTombstone: true,
       previousRevision: 1,
       previousSub: 2,
       previousValueBytes: 0,
     });
+    expect([...layers.freeze().operations([])]).toContainEqual({ type: 'delete', key: 'T/a' });
   });
 
   it('goes into the state hash with every write and keeps the content hash', () => {

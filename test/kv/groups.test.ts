@@ -337,7 +337,6 @@ describe('layers', () => {
         previousSub: 0,
         previousValueBytes: 0,
         ...{ historyLength: revision, milestones: [], skips: [] },
-        clearsTombstone: false,
       });
       layers.freeze();
       layers.resolve();

@@ -1,26 +1,22 @@
-// The keys in memory by themselves: what stays, and that what no layer has stays within its bytes. That
-// nothing in them is ever old is shown with the state machine, whose property has room for any number.
+// The cache of keys by itself: what stays, that it stays within its bytes, and that nothing in it is old.
 
 import { expect, test } from 'vitest';
+import { Prng } from '../../src/base/prng.js';
 import { KnownKeys } from '../../src/kv/known-keys.js';
-import type { Head, Version } from '../../src/kv/records/schema.js';
+import { milestoneCount } from '../../src/kv/records/milestones.js';
+import type { Head } from '../../src/kv/records/schema.js';
 
 const head: Head = {
   ...{ deleted: false, modRevision: 7, sub: 0, createRevision: 3, version: 2, leaseId: 0 },
   ...{ valueBytes: 5, hashHigh: 1, hashLow: 2, historyLength: 2, milestones: [] },
 };
 
-function versionOf(key: string, modRevision: number): Version {
-  const previous = { previousRevision: 0, previousSub: 0, previousValueBytes: 0 };
-  return {
-    ...head,
-    ...previous,
-    key,
-    modRevision,
-    value: new Uint8Array(5),
-    skips: [],
-    clearsTombstone: false,
-  };
+/** As a get does it. */
+function read(known: KnownKeys, key: string, value: Uint8Array): Head {
+  const found = { ...head, valueBytes: value.length };
+  known.set(key, found);
+  known.keepValue(key, found, value);
+  return found;
 }
 
 const names = (count: number, prefix: string): string[] =>
@@ -33,34 +29,34 @@ function heldOf(known: KnownKeys, keys: readonly string[]): number {
 test('keys in use stay while others come and go', () => {
   const known = new KnownKeys(100_000);
   const hot = names(50, 'hot');
-  for (const key of hot) known.read(key, head);
+  for (const key of hot) known.set(key, head);
   for (const key of names(10_000, 'cold')) {
-    known.read(key, head);
+    known.set(key, head);
     if (key.endsWith('0')) expect(heldOf(known, hot)).toBe(50);
   }
 });
 
 test('of more keys than there is room for, asked for in turn, some are there', () => {
   const known = new KnownKeys(100_000);
-  const keys = names(600, 'key');
+  const keys = names(1_800, 'key');
   let found = 0;
   for (let round = 0; round < 20; round++) {
     for (const key of keys) {
-      if (known.get(key) === undefined) known.read(key, head);
+      if (known.get(key) === undefined) known.set(key, head);
       else if (round > 0) found++;
     }
   }
-  // 100,000 bytes are enough for 375 of them.
-  expect(found / (19 * 600)).toBeGreaterThan(0.3);
+  // 100,000 bytes are enough for 1,100 of them.
+  expect(found / (19 * 1_800)).toBeGreaterThan(0.3);
 });
 
 test('who comes into use late gets its place from those who are not', () => {
   const known = new KnownKeys(100_000);
-  for (const key of names(1_000, 'first')) known.read(key, head);
+  for (const key of names(3_000, 'first')) known.set(key, head);
   // Asked for again soon enough: within the time that a round takes.
   for (const key of names(10_000, 'cold')) {
-    if (known.get('late') === undefined) known.read('late', head);
-    known.read(key, head);
+    if (known.get('late') === undefined) known.set('late', head);
+    known.set(key, head);
     if (key > 'cold001000') expect(known.get('late'), key).toBeDefined();
   }
 });
@@ -68,7 +64,7 @@ test('who comes into use late gets its place from those who are not', () => {
 test('it holds no more than its bytes, values too', () => {
   const known = new KnownKeys(100_000);
   const keys = names(1_000, 'key');
-  for (const key of keys) known.keepValue(known.read(key, head), new Uint8Array(4_000));
+  for (const key of keys) read(known, key, new Uint8Array(4_000));
   const held = heldOf(known, keys);
   expect(held).toBeGreaterThan(10);
   expect(held * 4_000).toBeLessThanOrEqual(100_000);
@@ -76,31 +72,68 @@ test('it holds no more than its bytes, values too', () => {
 
 test('a large value is left out, and room for nothing holds nothing', () => {
   const known = new KnownKeys(100_000);
-  const read = known.read('key', head);
-  known.keepValue(read, new Uint8Array(5_000));
-  expect(read.value).toBeUndefined();
+  expect(known.valueOf('key', read(known, 'key', new Uint8Array(5_000)))).toBeUndefined();
   const none = new KnownKeys(0);
-  none.keepValue(none.read('key', head), new Uint8Array(1));
+  read(none, 'key', new Uint8Array(1));
   expect(none.get('key')).toBeUndefined();
 });
 
 test('a write changes what is there, and the value of before is forgotten', () => {
   const known = new KnownKeys(100_000);
-  const read = known.read('key', head);
-  known.keepValue(read, new Uint8Array(5));
-  expect(known.written(versionOf('key', 9))).toBe(read);
-  expect(known.get('key')).toMatchObject({ modRevision: 9, value: undefined });
+  const given = known.valueOf('key', read(known, 'key', Buffer.from('first')));
+  const newer = { ...head, modRevision: 9 };
+  known.set('key', newer);
+  expect(known.get('key')).toEqual(newer);
+  expect(known.valueOf('key', newer)).toBeUndefined();
   expect(known.get('other')).toBeUndefined();
+  known.keepValue('key', newer, Buffer.from('other'));
+  expect(given).toEqual(Buffer.from('first'));
 });
 
-test('what a layer has is never forgotten, and has its place like others afterwards', () => {
-  const known = new KnownKeys(1_000);
-  const written = names(100, 'key').map((key) => known.written(versionOf(key, 8)));
-  for (const key of names(1_000, 'cold')) known.read(key, head);
-  expect(heldOf(known, names(100, 'key'))).toBe(100);
-  expect(known.get('key000007')?.newest).toMatchObject({ modRevision: 8 });
-  for (const each of written) known.released(each);
-  const held = heldOf(known, names(100, 'key'));
-  expect(held).toBeLessThan(5);
-  expect(known.get('key000007')?.newest).toBeUndefined();
+test('it takes all its bytes once it needs them', () => {
+  const known = new KnownKeys(4_000_000);
+  const keys = names(20_000, 'key');
+  for (const key of [...keys, ...keys]) known.set(key, head);
+  expect(heldOf(known, keys)).toBeGreaterThan(19_900);
+});
+
+test('keys of the same hash are told apart', () => {
+  const known = new KnownKeys(100_000);
+  // A collision of FNV-1a.
+  known.set('declinate', head);
+  expect(known.get('macallums')).toBeUndefined();
+  known.set('macallums', { ...head, modRevision: 9 });
+  expect([known.get('declinate')?.modRevision, known.get('macallums')?.modRevision]).toEqual([7, 9]);
+});
+
+test('whatever it tells of a key is the newest', () => {
+  for (const bytesMax of [300, 1_000, 10_000, 200_000]) {
+    const random = new Prng(bytesMax);
+    const known = new KnownKeys(bytesMax);
+    const newest = new Map<string, { head: Head; value: Buffer }>();
+    let valuesFound = 0;
+    for (let step = 1; step <= 20_000; step++) {
+      const number = random.integer(0, bytesMax / 100);
+      const key = `${number}`.padEnd(1 + (number % 40), '\xff');
+      let state = newest.get(key);
+      if (state === undefined || random.chance(0.3)) {
+        const value = Buffer.alloc(random.pick([0, 3, 50, 400]), step);
+        const historyLength = random.pick([1, 8, 600]);
+        const milestone = { revision: step, sub: 1, valueBytes: 2 };
+        const milestones = Array.from({ length: milestoneCount(historyLength) }, () => milestone);
+        const numbers = { modRevision: 2 ** 40 + step, hashLow: -step, valueBytes: value.length };
+        state = { head: { ...head, ...numbers, historyLength, milestones }, value };
+        newest.set(key, state);
+        known.set(key, state.head);
+        continue;
+      }
+      const found = known.get(key);
+      if (found === undefined) known.set(key, state.head);
+      else expect(found).toEqual(state.head);
+      const value = known.valueOf(key, state.head);
+      if (value === undefined) known.keepValue(key, state.head, state.value);
+      else expect(state.value.equals(value), `value ${++valuesFound}`).toBe(true);
+    }
+    expect(valuesFound).toBeGreaterThan(100);
+  }
 });

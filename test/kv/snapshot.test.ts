@@ -287,7 +287,6 @@ describe('the writer refuses', () => {
       previousSub: 0,
       previousValueBytes: 0,
       ...{ milestones: [], skips: [] },
-      clearsTombstone: false,
     };
     const record = (
       revision: number,

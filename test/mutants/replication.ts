@@ -167,7 +167,7 @@ export const replicationMutants: readonly Mutant[] = [
       },
       {
         file: 'raft/log.ts',
-        find: 'assert(index <= this.last, `index ${index} cannot be durable',
+        find: 'assert(index <= this.last, () => `index ${index} cannot be durable',
         replace: 'assert(index >= 0, `index ${index} cannot be durable',
       },
     ],

@@ -207,7 +207,7 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/records/record-check.ts',
-        find: 'return end >= 0 && asBuffer(record).readUInt32BE(end) === checkOf(record.subarray(0, end));',
+        find: 'return end >= 0 && signedWordAt(record, end) === checkOf(record, end);',
         replace: 'return end >= 0;',
       },
       {

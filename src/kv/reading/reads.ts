@@ -15,7 +15,7 @@ const noBytes = new Uint8Array(0);
 export function readAt(layers: Layers, key: ByteString, revision: Revision): KeyRecord | undefined {
   const head = layers.head(key);
   if (head === undefined) return undefined;
-  if (head.modRevision <= revision) return head.deleted ? undefined : layers.current(head);
+  if (head.modRevision <= revision) return head.deleted ? undefined : layers.current(key, head);
   let place = firstBack(head, revision);
   while (place.revision !== 0) {
     const version = layers.version(key, place.revision, place.sub);
@@ -45,7 +45,7 @@ export function readWithin(
   if (head === undefined) return undefined;
   if (head.modRevision <= revision) {
     if (head.deleted) return undefined;
-    return head.valueBytes > bytesMax ? 'heavy' : layers.current(head);
+    return head.valueBytes > bytesMax ? 'heavy' : layers.current(key, head);
   }
   let bytes = 0;
   let place = firstBack(head, revision);

@@ -159,7 +159,15 @@ class Scan {
   }
 
   private firstStep({ key, head, version }: Candidate): Step {
-    const step: Step = { key, head, ...noPlace, version: undefined, absent: false };
+    const step: Step = {
+      key,
+      head,
+      wantedRevision: 0,
+      wantedSub: 0,
+      wantedBytes: 0,
+      version: undefined,
+      absent: false,
+    };
     if (head.modRevision > this.plan.revision) {
       const first = firstBack(head, this.plan.revision);
       if (version === undefined || first.revision !== head.modRevision) want(step, first);
@@ -325,8 +333,6 @@ class Scan {
     this.done(error);
   }
 }
-
-const noPlace = { wantedRevision: 0, wantedSub: 0, wantedBytes: 0 };
 
 function want(step: Step, { revision, sub, valueBytes }: Milestone): void {
   step.wantedRevision = revision;

@@ -68,7 +68,9 @@ export function milestonesAfter(
   if (number % stride !== 0) return milestones;
   const ranks = ranksOf(number);
   const milestone = { revision, sub, valueBytes };
-  return [...Array.from({ length: ranks }, () => milestone), ...milestones.slice(ranks)];
+  const after = milestones.slice();
+  for (let rank = 0; rank < ranks; rank++) after[rank] = milestone;
+  return after;
 }
 
 /** The oldest of them that is newer than `revision`: none that is looked for is passed. */

@@ -15,7 +15,17 @@
 // Numbers are big endian, so that the order of V is the order of history. Must never read a record it does
 // not understand: wrong lengths, kinds and numbers are CORRUPT.
 
-import { asBuffer, joinWords, type ByteString } from '../../base/bytes.js';
+import { assert } from '../../base/assert.js';
+import {
+  asBuffer,
+  joinWords,
+  numberAt,
+  pooledBytes,
+  signedWordAt,
+  wordAt,
+  writeWord,
+  type ByteString,
+} from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
 import { milestoneCount, noMilestones, type Milestone } from './milestones.js';
@@ -63,8 +73,6 @@ export interface Version extends Head {
   readonly previousValueBytes: number;
   /** Milestones before this one that it leads to. */
   readonly skips: readonly Milestone[];
-  /** Only in memory: its group must remove a `T/` of the key, which an earlier group may have written. */
-  readonly clearsTombstone: boolean;
 }
 
 /** What the store is the state of. Hashes (state-hash.ts) are two unsigned 32-bit words each. */
@@ -187,12 +195,12 @@ export function versionKey(revision: Revision, sub: number): ByteString {
 /** The place in history that a key of `V/` names; `undefined` for any other key. */
 export function placeOf(storeKey: ByteString): HistoryPlace | undefined {
   if (storeKey.length !== versionKeyLength || !storeKey.startsWith('V/')) return undefined;
-  const high = wordAt(storeKey, 2);
+  const high = wordOfKey(storeKey, 2);
   if (high > 0x1f_ffff) return undefined;
-  return { revision: joinWords(high, wordAt(storeKey, 6)), sub: wordAt(storeKey, 10) };
+  return { revision: joinWords(high, wordOfKey(storeKey, 6)), sub: wordOfKey(storeKey, 10) };
 }
 
-function wordAt(key: ByteString, offset: number): number {
+function wordOfKey(key: ByteString, offset: number): number {
   const [a, b] = [key.charCodeAt(offset), key.charCodeAt(offset + 1)];
   const [c, d] = [key.charCodeAt(offset + 2), key.charCodeAt(offset + 3)];
   return ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
@@ -261,18 +269,47 @@ export const stateStart: StoreRange = { start: 'L/', end: 'V/', limit: 1, revers
  * historyLength, milestones.
  */
 export function encodeLive(head: Head): Uint8Array {
-  const bytes = Buffer.allocUnsafe(liveBytes + milestoneBytes * head.milestones.length + checkBytes);
-  writeNumber(bytes, head.modRevision, 0);
-  bytes.writeUInt32BE(head.sub, 8);
-  writeNumber(bytes, head.createRevision, 12);
-  writeNumber(bytes, head.version, 20);
-  writeNumber(bytes, head.leaseId, 28);
-  bytes.writeUInt32BE(head.valueBytes, 36);
-  bytes.writeInt32BE(head.hashHigh, 40);
-  bytes.writeInt32BE(head.hashLow, 44);
-  writeNumber(bytes, head.historyLength, 48);
-  writeMilestones(bytes, head.milestones, liveBytes);
+  const bytes = pooledBytes(headBytes(head) + checkBytes);
+  writeHead(bytes, head, 0);
   return sealRecord(bytes);
+}
+
+/** What `writeHead` writes. */
+export function headBytes({ milestones }: Head): number {
+  return liveBytes + milestoneBytes * milestones.length;
+}
+
+/** A record of `L/` without its check. Memory keeps tombstones in the same form: their version is 0. */
+export function writeHead(target: Buffer, head: Head, at: number): void {
+  writeNumber(target, head.modRevision, at);
+  writeWord(target, head.sub, at + 8);
+  writeNumber(target, head.createRevision, at + 12);
+  writeNumber(target, head.version, at + 20);
+  writeNumber(target, head.leaseId, at + 28);
+  writeWord(target, head.valueBytes, at + 36);
+  writeWord(target, head.hashHigh, at + 40);
+  writeWord(target, head.hashLow, at + 44);
+  writeNumber(target, head.historyLength, at + 48);
+  writeMilestones(target, head.milestones, at + liveBytes);
+}
+
+/** What `writeHead` wrote, and has not left this process since. */
+export function readHead(source: Buffer, at: number): Head {
+  const version = numberAt(source, at + 20);
+  const historyLength = numberAt(source, at + 48);
+  return {
+    deleted: version === 0,
+    modRevision: numberAt(source, at),
+    sub: wordAt(source, at + 8),
+    createRevision: numberAt(source, at + 12),
+    version,
+    leaseId: numberAt(source, at + 28),
+    valueBytes: wordAt(source, at + 36),
+    hashHigh: signedWordAt(source, at + 40),
+    hashLow: signedWordAt(source, at + 44),
+    historyLength,
+    milestones: readMilestones(source, milestoneCount(historyLength), at + liveBytes, livePrefix),
+  };
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
@@ -328,8 +365,8 @@ export function writeMilestones(target: Buffer, milestones: readonly Milestone[]
   let at = offset;
   for (const { revision, sub, valueBytes } of milestones) {
     writeNumber(target, revision, at);
-    target.writeUInt32BE(sub, at + 8);
-    target.writeUInt32BE(valueBytes, at + 12);
+    writeWord(target, sub, at + 8);
+    writeWord(target, valueBytes, at + 12);
     at += milestoneBytes;
   }
 }
@@ -342,11 +379,12 @@ export function readMilestones(
   storeKey: ByteString,
 ): readonly Milestone[] {
   if (count === 0) return noMilestones;
-  return Array.from({ length: count }, (_, i) => {
-    const at = offset + i * milestoneBytes;
+  const milestones: Milestone[] = [];
+  for (let at = offset; milestones.length < count; at += milestoneBytes) {
     const revision = readNumber(source, at, storeKey);
-    return { revision, sub: source.readUInt32BE(at + 8), valueBytes: source.readUInt32BE(at + 12) };
-  });
+    milestones.push({ revision, sub: wordAt(source, at + 8), valueBytes: wordAt(source, at + 12) });
+  }
+  return milestones;
 }
 
 /** The end of a head, which has `fixedBytes` before its milestones. Throws CORRUPT. */
@@ -489,8 +527,10 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
 
 /** Writes an integer of 0 .. 2^53-1 in 8 bytes. */
 export function writeNumber(target: Buffer, value: number, offset: number): void {
-  target.writeUInt32BE(Math.floor(value / 0x1_0000_0000), offset);
-  target.writeUInt32BE(value >>> 0, offset + 4);
+  const isWord = value >>> 0 === value;
+  assert((isWord || value >= 0) && offset + 8 <= target.length, 'a number does not fit into its record');
+  writeWord(target, isWord ? 0 : Math.floor(value / 0x1_0000_0000), offset);
+  writeWord(target, value | 0, offset + 4);
 }
 
 /** Throws CORRUPT for a number of 2^53 or more. */

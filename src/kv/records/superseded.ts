@@ -1,7 +1,7 @@
 // What the versions of a group have superseded, by place alone: so that compaction need not read history to
 // find out what is superfluous in it. A help of this store only, which it can do without.
 
-import { asBuffer, type ByteString } from '../../base/bytes.js';
+import { asBuffer, writeWord, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from './record-check.js';
 import {
@@ -12,7 +12,6 @@ import {
   versionKey,
   writeNumber,
   type HistoryPlace,
-  type Version,
 } from './schema.js';
 
 /** A version or deletion, and what it superseded; 0, 0 when that was nothing. */
@@ -46,10 +45,10 @@ export function encodeSuperseded({ first, last, versions }: SupersededRecord): U
   let at = headerBytes;
   for (const { revision, sub, deleted, previousRevision, previousSub } of versions) {
     writeNumber(bytes, revision, at);
-    bytes.writeUInt32BE(sub, at + 8);
+    writeWord(bytes, sub, at + 8);
     bytes[at + 12] = deleted ? 1 : 0;
     writeNumber(bytes, previousRevision, at + 13);
-    bytes.writeUInt32BE(previousSub, at + 21);
+    writeWord(bytes, previousSub, at + 21);
     at += versionBytes;
   }
   return sealRecord(bytes);
@@ -86,15 +85,13 @@ export class SupersededWriter {
   private versions: Superseding[] = [];
 
   /** A record that is full, and ends before this version. */
-  add(version: Version): SupersededRecord | undefined {
-    const { modRevision: revision, sub, deleted, previousRevision, previousSub } = version;
+  add(version: Superseding): SupersededRecord | undefined {
+    const { revision, deleted, previousRevision } = version;
     const isFull = this.versions.length >= recordVersions && revision > this.last;
     const full = isFull ? this.end() : undefined;
     this.first ??= revision;
     this.last = revision;
-    if (deleted || previousRevision !== 0) {
-      this.versions.push({ revision, sub, deleted, previousRevision, previousSub });
-    }
+    if (deleted || previousRevision !== 0) this.versions.push(version);
     return full;
   }
 

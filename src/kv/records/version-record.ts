@@ -2,7 +2,17 @@
 // version is compared with its check whenever it is read; what was not written as it is never comes out of
 // here.
 
-import { asBuffer, joinWords, type ByteString } from '../../base/bytes.js';
+import {
+  asBuffer,
+  numberAt,
+  pooledBytes,
+  pooledCopy,
+  signedWordAt,
+  wordAt,
+  writeByteString,
+  writeWord,
+  type ByteString,
+} from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import { checkBytes, checkOfVersion } from './record-check.js';
@@ -12,11 +22,13 @@ import {
   milestoneBytes,
   readMilestones,
   versionKey,
+  versionPrefix,
   writeMilestones,
   writeNumber,
   type Head,
   type Version,
 } from './schema.js';
+import type { Superseding } from './superseded.js';
 import { hashDeletion, hashHex, hashRecord } from '../state-hash.js';
 
 // A record, big endian, all zero from 13 to 36 in a deletion, which has no value either:
@@ -35,24 +47,64 @@ const noBytes = Buffer.alloc(0);
 
 /** The key has at most 65,535 bytes, which `kvLimits` guarantees. The value is copied. */
 export function encodeVersion(version: Version): Uint8Array {
-  const { key, value, hashHigh, hashLow, skips } = version;
-  const skipsOffset = versionHeaderBytes + key.length;
-  const valueOffset = skipsOffset + milestoneBytes * skips.length;
-  const bytes = Buffer.allocUnsafe(valueOffset + value.length);
-  bytes[0] = version.deleted ? kindDelete : kindPut;
-  writeNumber(bytes, version.previousRevision, 1);
-  bytes.writeUInt32BE(version.previousSub, 9);
-  writeNumber(bytes, version.createRevision, 13);
-  writeNumber(bytes, version.version, 21);
-  writeNumber(bytes, version.leaseId, 29);
-  bytes.writeUInt16BE(key.length, 37);
-  bytes.writeUInt32BE(version.previousValueBytes, 39);
-  writeNumber(bytes, version.historyLength, 43);
-  bytes.writeUInt32BE(checkOfVersion(version, [hashHigh, hashLow]), versionCheckOffset);
-  bytes.write(key, versionHeaderBytes, 'latin1');
-  writeMilestones(bytes, skips, skipsOffset);
-  if (value.length > 0) bytes.set(value, valueOffset);
+  const bytes = pooledBytes(versionRecordBytes(version));
+  writeVersion(bytes, version, 0);
   return bytes;
+}
+
+export function versionRecordBytes({ key, skips, value }: Version): number {
+  return versionHeaderBytes + key.length + milestoneBytes * skips.length + value.length;
+}
+
+/** As `encodeVersion`, into room that is there. */
+export function writeVersion(target: Buffer, version: Version, at: number): void {
+  const { key, value, skips } = version;
+  target[at] = version.deleted ? kindDelete : kindPut;
+  writeNumber(target, version.previousRevision, at + 1);
+  writeWord(target, version.previousSub, at + 9);
+  writeNumber(target, version.createRevision, at + 13);
+  writeNumber(target, version.version, at + 21);
+  writeNumber(target, version.leaseId, at + 29);
+  target.writeUInt16BE(key.length, at + 37);
+  writeWord(target, version.previousValueBytes, at + 39);
+  writeNumber(target, version.historyLength, at + 43);
+  writeWord(target, checkOfVersion(version), at + versionCheckOffset);
+  const skipsAt = writeByteString(target, key, at + versionHeaderBytes);
+  writeMilestones(target, skips, skipsAt);
+  if (value.length > 0) target.set(value, skipsAt + milestoneBytes * skips.length);
+}
+
+/** What `writeVersion` wrote of `head`, and has not left this process since. The value is a copy. */
+export function readVersion(source: Buffer, at: number, head: Head): Version {
+  const { historyLength, valueBytes } = head;
+  const skipsAt = at + versionHeaderBytes + source.readUInt16BE(at + 37);
+  const skips = readMilestones(source, skipCount(historyLength), skipsAt, versionPrefix);
+  const valueAt = skipsAt + milestoneBytes * skips.length;
+  return {
+    deleted: head.deleted,
+    modRevision: head.modRevision,
+    sub: head.sub,
+    createRevision: head.createRevision,
+    version: head.version,
+    leaseId: head.leaseId,
+    valueBytes,
+    hashHigh: head.hashHigh,
+    hashLow: head.hashLow,
+    historyLength,
+    milestones: head.milestones,
+    key: source.toString('latin1', at + versionHeaderBytes, skipsAt),
+    value: valueBytes === 0 ? noBytes : pooledCopy(source.subarray(valueAt, valueAt + valueBytes)),
+    previousRevision: numberAt(source, at + 1),
+    previousSub: wordAt(source, at + 9),
+    previousValueBytes: wordAt(source, at + 39),
+    skips,
+  };
+}
+
+/** Of a record that was just made. */
+export function supersedingOf(record: Uint8Array, revision: Revision, sub: number): Superseding {
+  const deleted = record[0] === kindDelete;
+  return { revision, sub, deleted, previousRevision: numberAt(record, 1), previousSub: wordAt(record, 9) };
 }
 
 /**
@@ -95,15 +147,8 @@ export function decodeVersion(
   const hash = deleted
     ? hashDeletion(key, revision)
     : hashRecord(key, value, createRevision, revision, version, leaseId);
-  const way = { key, deleted, previousRevision, previousSub, previousValueBytes, historyLength, skips };
-  const check = checkOfVersion(way, hash);
-  const isEmpty = createRevision + version + leaseId + value.length === 0;
-  if (wordAt(bytes, versionCheckOffset) !== check || (deleted && !isEmpty)) {
-    const name = JSON.stringify(key.slice(0, 100));
-    throw corrupt(versionKey(revision, sub), `of the key ${name} is not as it was written`);
-  }
   // Field by field: spreading takes ten times as long, and this is made for every record that is read.
-  return {
+  const found: Version = {
     deleted,
     modRevision: revision,
     sub,
@@ -121,8 +166,13 @@ export function decodeVersion(
     previousSub,
     previousValueBytes,
     skips,
-    clearsTombstone: false,
   };
+  const isEmpty = createRevision + version + leaseId + value.length === 0;
+  if (signedWordAt(bytes, versionCheckOffset) !== checkOfVersion(found) || (deleted && !isEmpty)) {
+    const name = JSON.stringify(key.slice(0, 100));
+    throw corrupt(versionKey(revision, sub), `of the key ${name} is not as it was written`);
+  }
+  return found;
 }
 
 /**
@@ -199,16 +249,4 @@ export function keyOfVersion(record: Uint8Array, storeKey: ByteString): ByteStri
   const end = versionHeaderBytes + bytes.readUInt16BE(37);
   if (end > bytes.length) throw corrupt(storeKey, 'ends within its key');
   return bytes.toString('latin1', versionHeaderBytes, end);
-}
-
-/** Within the bytes of a header, which is known to be there whole. */
-function numberAt(source: Buffer, offset: number): number {
-  return joinWords(wordAt(source, offset), wordAt(source, offset + 4));
-}
-
-/** As `readUInt32BE`, which looks at its arguments each time: this is done ten times for every record. */
-function wordAt(source: Buffer, offset: number): number {
-  const high = ((source[offset] as number) << 8) | (source[offset + 1] as number);
-  const low = ((source[offset + 2] as number) << 8) | (source[offset + 3] as number);
-  return ((high << 16) | low) >>> 0;
 }

@@ -230,7 +230,6 @@ export class SavedWriter {
       previousSub: replaced?.sub ?? 0,
       previousValueBytes: replaced?.valueBytes ?? 0,
       skips: skipsOf(historyLength, milestones),
-      clearsTombstone: false,
     };
     if (!deleted) {
       this.content.add(hashHigh, hashLow);

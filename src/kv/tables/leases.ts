@@ -5,7 +5,7 @@
 // or write under it.
 
 import { defined } from '../../base/assert.js';
-import { asBuffer, type ByteString } from '../../base/bytes.js';
+import { asBuffer, pooledBytes, type ByteString } from '../../base/bytes.js';
 import { kvLimits, type KeptCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
 import type { RecordKind } from '../records/record-kind.js';
@@ -300,7 +300,7 @@ function newLease(
 }
 
 function storeKeyOf(id: LeaseId): ByteString {
-  const bytes = Buffer.allocUnsafe(idBytes);
+  const bytes = pooledBytes(idBytes);
   writeNumber(bytes, id, 0);
   return leasePrefix + bytes.toString('latin1');
 }
@@ -320,7 +320,7 @@ function encodeTimes({
   deadlineMs,
   owner,
 }: Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>): Uint8Array {
-  const bytes = Buffer.allocUnsafe(storedBytes + ownerBytes(owner));
+  const bytes = pooledBytes(storedBytes + ownerBytes(owner));
   writeNumber(bytes, ttlMs, 0);
   writeNumber(bytes, deadlineMs, 8);
   writeOwner(bytes, ownerAt, owner);

@@ -273,15 +273,10 @@ export class SessionTable implements ReplicatedTable {
     session.acknowledgedThrough = through;
     const { outcomes } = session;
     const bytesBefore = bytesOfOutcomes(session);
-    if (session.pathsBytes > 0) {
-      for (const [sequence, outcome] of outcomes) {
-        if (sequence <= through) session.pathsBytes -= storedPathBytes(outcome);
-      }
-    }
     if (through - before <= outcomes.size) {
-      for (let sequence = before + 1; sequence <= through; sequence++) outcomes.delete(sequence);
+      for (let sequence = before + 1; sequence <= through; sequence++) forgetOutcome(session, sequence);
     } else {
-      for (const sequence of outcomes.keys()) if (sequence <= through) outcomes.delete(sequence);
+      for (const sequence of outcomes.keys()) if (sequence <= through) forgetOutcome(session, sequence);
     }
     this.bytes -= bytesBefore - bytesOfOutcomes(session);
   }
@@ -349,6 +344,12 @@ function newSession(
     storedHigh: 0,
     storedLow: 0,
   };
+}
+
+function forgetOutcome(session: Session, sequence: number): void {
+  const outcome = session.pathsBytes === 0 ? undefined : session.outcomes.get(sequence);
+  if (outcome !== undefined) session.pathsBytes -= storedPathBytes(outcome);
+  session.outcomes.delete(sequence);
 }
 
 /** What the outcomes of a session count for in the bound of the table. */

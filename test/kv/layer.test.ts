@@ -1,0 +1,47 @@
+// One layer by itself: versions come back as they went in, whether it keeps them as bytes or as they are.
+
+import { expect, test } from 'vitest';
+import { kvLimits } from '../../src/kv/commands.js';
+import { Layer } from '../../src/kv/layer.js';
+import { encodeLive, liveKey, versionKey, type Version } from '../../src/kv/records/schema.js';
+import { encodeVersion } from '../../src/kv/records/version-record.js';
+
+function versionOf(key: string, number: number, valueBytes: number): Version {
+  const milestone = { revision: 2 ** 33, sub: 4, valueBytes: 9 };
+  return {
+    ...{ key, value: Buffer.alloc(valueBytes, number), valueBytes, deleted: false },
+    ...{ modRevision: 2 ** 40 + number, sub: 3, createRevision: 5, version: 16, leaseId: 2 ** 53 - 1 },
+    ...{ hashHigh: -number, hashLow: number, historyLength: 16, milestones: [milestone], skips: [milestone] },
+    ...{ previousRevision: 2 ** 32, previousSub: 2, previousValueBytes: 7 },
+  };
+}
+
+test('versions of all sizes, over many blocks, are read and written as they were given', () => {
+  const layer = new Layer([]);
+  const versions = Array.from({ length: 200 }, (_, at) => {
+    const key = `${at}`.padEnd(at % 3 === 0 ? kvLimits.keyBytesMax : 4, '\xfe');
+    return versionOf(key, at + 1, [0, 1, 1_024, 1_025][at % 4] ?? 0);
+  });
+  for (const version of versions) layer.add(version);
+  const records = new Map([...layer.operations([])].map((operation) => [operation.key, operation]));
+  for (const version of versions) {
+    const { key, modRevision, sub } = version;
+    expect(layer.newest(key)).toEqual(version);
+    expect(layer.versionAt(modRevision, sub)?.key).toBe(key);
+    expect(layer.versionAt(modRevision, sub + 1)).toBeUndefined();
+    expect(records.get(liveKey(key))).toHaveProperty('value', encodeLive(version));
+    expect(records.get(versionKey(modRevision, sub))).toHaveProperty('value', encodeVersion(version));
+  }
+});
+
+test('what was read stays as it is when its block is used again', () => {
+  const spareBlocks: Buffer[] = [];
+  const first = new Layer(spareBlocks);
+  first.add(versionOf('key', 1, 100));
+  const read = first.newest('key');
+  first.release();
+  expect(spareBlocks).toHaveLength(1);
+  new Layer(spareBlocks).add(versionOf('key', 2, 100));
+  expect(spareBlocks).toHaveLength(0);
+  expect(read).toEqual(versionOf('key', 1, 100));
+});
