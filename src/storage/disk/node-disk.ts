@@ -8,8 +8,14 @@ import type { Disk, DiskFile, Done } from '../../base/env.js';
 import { Descriptors } from './descriptors.js';
 import { attempt, diskError, FolderUses, NodeFile, type WriteCalls } from './node-file.js';
 
-/** Zeros are written in pieces, each synced, so that one sync never has to wait for very much. */
-const zeroPieceBytes = 2 * 1024 * 1024;
+/**
+ * Zeros are written in small pieces: Linux keeps a file in units as large as the writes that made it, and
+ * goes over a whole unit for each append to it. 30 µs for an append and its sync, 40 to 60 with pieces of 2
+ * MiB.
+ */
+const zeroPieceBytes = 65_536;
+/** They are synced after so many, so that one sync never has to wait for very much. */
+const zeroSyncBytes = 16 * zeroPieceBytes;
 
 /** A `Disk` whose paths are relative to `root`, a folder that exists. */
 export class NodeDisk implements Disk {
@@ -50,8 +56,10 @@ export class NodeDisk implements Disk {
       const fill = (offset: number): void => {
         const piece = zeros.subarray(0, Math.min(zeros.length, bytes - offset));
         file.write(offset, [piece], (writeError) => {
+          const end = offset + piece.length;
           if (writeError !== undefined) fail(writeError);
-          else file.sync((syncError) => afterPiece(offset + piece.length, syncError));
+          else if (end < bytes && end % zeroSyncBytes !== 0) fill(end);
+          else file.sync((syncError) => afterPiece(end, syncError));
         });
       };
       const afterPiece = (offset: number, error: Error | undefined): void => {

@@ -3,7 +3,6 @@
 // each failure is a `DISK` error that names path, offset and errno.
 
 import * as fs from 'node:fs';
-import { asBuffer } from '../../base/bytes.js';
 import type { DiskFile, Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
@@ -107,7 +106,7 @@ export class NodeFile implements DiskFile {
     }
     let bytes = 0;
     for (const part of parts) bytes += part.length;
-    if (bytes <= inlineWriteBytesMax) this.writeInline(offset, parts, done);
+    if (bytes < poolWriteBytesMin) this.writeInline(offset, parts, done);
     else this.writeInPool(offset, parts, done);
   }
 
@@ -209,8 +208,8 @@ export class NodeFile implements DiskFile {
   }
 }
 
-/** Writes up to this size are made on the calling thread. */
-const inlineWriteBytesMax = 65_536;
+/** Smaller writes are made on the calling thread. */
+const poolWriteBytesMin = 65_536;
 const noBytes = new Uint8Array(0);
 
 /** What is left of the parts after their first `bytes` bytes. */
@@ -222,7 +221,7 @@ function afterBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
       skip -= part.length;
       continue;
     }
-    rest.push(asBuffer(part).subarray(skip));
+    rest.push(skip === 0 ? part : part.subarray(skip));
     skip = 0;
   }
   return rest;

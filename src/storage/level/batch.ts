@@ -1,56 +1,78 @@
-// A batch on its way into LevelDB, which copies each record at once. Chained, with keys in one buffer:
-// 0.7 µs per operation on this thread where `batch(array)` took 6 and a key encoding 5.5 (1,500 operations,
-// Node 20): the array is checked, copied and encoded object by object.
+// Batches on their way into one LevelDB, one after the other. LevelDB copies each record at once, into memory
+// that `level` frees only at a full collection of garbage, and that V8 knows nothing of: hundreds of
+// megabytes of it gathered. So one chained batch is filled again and again, by the methods that
+// abstract-level names for those who implement it; the public ones close it after one write. `batch(array)`
+// frees its memory, but takes 6 µs for an operation, twenty times as long (Node 20).
 
 import type { Level } from 'level';
 import { assertNever } from '../../base/assert.js';
-import { asBuffer } from '../../base/bytes.js';
+import { writeByteString, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../../kv/store.js';
 
 export type Database = Level<Buffer, Uint8Array>;
 
-/** Of the buffer for keys: far more than the longest key has. */
-const keysBytes = 65_536;
+/** They check nothing, not even that the database is open. */
+interface Chained {
+  _put(key: Uint8Array, value: Uint8Array): void;
+  _del(key: Uint8Array): void;
+  _clear(): void;
+  _write(options: { readonly sync: boolean }): Promise<void>;
+}
+
+/** Room for a key of each usual length. */
+const keyRooms = Array.from({ length: 128 }, (_, length) => Buffer.allocUnsafe(length));
 
 export class Batch {
   /** Of the keys and values in it. */
   bytes = 0;
-  private readonly chained: ReturnType<Database['batch']>;
-  private keys = Buffer.allocUnsafe(keysBytes);
-  private used = 0;
+  private readonly database: Database;
+  private readonly unchecked: Chained;
 
   constructor(database: Database) {
-    this.chained = database.batch();
+    this.database = database;
+    this.unchecked = database.batch() as unknown as Chained;
   }
 
+  /** Not while it is written. */
   add(operation: StoreOperation): void {
-    const key = this.keyOf(operation);
+    const key = lentKey(operation.key);
     this.bytes += key.length;
     switch (operation.type) {
       case 'put':
-        this.chained.put(key, asBuffer(operation.value));
+        this.chained._put(key, operation.value);
         this.bytes += operation.value.length;
         return;
       case 'delete':
-        this.chained.del(key);
+        this.chained._del(key);
         return;
       default:
         assertNever(operation);
     }
   }
 
-  /** Durable, all or nothing, when it resolves. Once. */
-  write(): Promise<void> {
-    return this.chained.write({ sync: true });
+  /**
+   * Durable, all or nothing, when it resolves; then it is empty. Closing waits for a write that has begun.
+   */
+  async write(): Promise<void> {
+    if (this.bytes > 0) await this.chained._write({ sync: true });
+    if (this.database.status === 'open') this.clear();
   }
 
-  private keyOf({ key }: StoreOperation): Buffer {
-    if (this.used + key.length > keysBytes) {
-      this.keys = Buffer.allocUnsafe(keysBytes);
-      this.used = 0;
-    }
-    const start = this.used;
-    this.used += this.keys.write(key, start, 'latin1');
-    return this.keys.subarray(start, this.used);
+  /** Not while it is written. */
+  clear(): void {
+    this.chained._clear();
+    this.bytes = 0;
   }
+
+  private get chained(): Chained {
+    if (this.database.status !== 'open') throw new Error('it is closed');
+    return this.unchecked;
+  }
+}
+
+/** The bytes of a key, for a call that is done with them when it returns. */
+export function lentKey(key: ByteString): Buffer {
+  const room = keyRooms[key.length] ?? Buffer.allocUnsafe(key.length);
+  writeByteString(room, key, 0);
+  return room;
 }

@@ -35,18 +35,35 @@ export class FieldReader {
 }
 
 const castagnoli = 0x82f6_3b78;
-const table = new Int32Array(256).map((_, index) => {
-  let value = index;
+/** Eight tables of 256: the k-th says what a byte adds that has k more behind it ("slicing by 8"). */
+const tables = new Int32Array(8 * 256);
+for (let index = 0; index < tables.length; index++) {
+  let value = index < 256 ? index : (tables[index - 256] as number);
   for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ castagnoli : value >>> 1;
-  return value;
-});
+  tables[index] = value;
+}
 
+/** Eight bytes at a time: each start goes over the keys of the whole store. */
 export function crc32c(bytes: Buffer): number {
+  const { length } = bytes;
+  const view = new DataView(bytes.buffer, bytes.byteOffset, length);
   let crc = -1;
-  for (let at = 0; at < bytes.length; at++) {
-    crc = (crc >>> 8) ^ (table[(crc ^ (bytes[at] ?? 0)) & 0xff] ?? 0);
+  let at = 0;
+  for (; at + 8 <= length; at += 8) {
+    crc = shareOf(crc ^ view.getInt32(at, true), 1_024) ^ shareOf(view.getInt32(at + 4, true), 0);
   }
+  for (; at < length; at++) crc = (crc >>> 8) ^ (tables[(crc ^ view.getUint8(at)) & 0xff] as number);
   return ~crc >>> 0;
+}
+
+/** What four bytes add, by the four tables from `first` on. */
+function shareOf(word: number, first: number): number {
+  return (
+    (tables[first + 768 + (word & 0xff)] as number) ^
+    (tables[first + 512 + ((word >>> 8) & 0xff)] as number) ^
+    (tables[first + 256 + ((word >>> 16) & 0xff)] as number) ^
+    (tables[first + (word >>> 24)] as number)
+  );
 }
 
 /** LevelDB does not store checksums as they are: `doc/log_format.md`. */

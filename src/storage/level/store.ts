@@ -28,16 +28,22 @@ import { folderInUse } from '../folder/folder-lock.js';
 import { findStoreDamage } from './check.js';
 import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncFolder } from '../disk/node-disk.js';
-import { Batch, type Database } from './batch.js';
+import { Batch, lentKey, type Database } from './batch.js';
 import { beginOpening, endOpening } from './opening-note.js';
 
 const databaseOptions = {
   keyEncoding: 'buffer',
-  valueEncoding: 'view',
+  valueEncoding: 'buffer',
   compression: false,
-  writeBufferSize: 8 * 1024 * 1024,
-  cacheSize: 16 * 1024 * 1024,
+  // Of use only for tables beyond the first thousand: those are mapped, and their blocks read in place.
+  cacheSize: 8 * 1024 * 1024,
 } as const;
+
+/**
+ * What LevelDB gathers in memory for one table, and reads from its log again after a crash. More of it means
+ * fewer merges, of which history has none.
+ */
+const writeBufferBytes: Both<number> = { main: 8 * 1024 * 1024, history: 4 * 1024 * 1024 };
 
 const historyPrefix: HistoryPrefix = 'V/';
 /** After all keys of history. */
@@ -134,11 +140,11 @@ async function openDatabases(
       await mkdir(historyDirectory, { recursive: true });
       await syncedFolder(directory, descriptors);
     }
-    const options = { ...databaseOptions, maxOpenFiles: Math.ceil(filesMax / 2) };
+    const maxOpenFiles = Math.ceil(filesMax / 2);
     // It keeps other processes out of both.
-    const main = await openDatabase(directory, options);
+    const main = await openDatabase(directory, maxOpenFiles, writeBufferBytes.main);
     try {
-      return { main, history: await openDatabase(historyDirectory, options) };
+      return { main, history: await openDatabase(historyDirectory, maxOpenFiles, writeBufferBytes.history) };
     } catch (error) {
       await main.close().catch(() => undefined);
       throw error;
@@ -150,10 +156,11 @@ async function openDatabases(
 
 async function openDatabase(
   directory: string,
-  options: typeof databaseOptions & { readonly maxOpenFiles: number },
+  maxOpenFiles: number,
+  writeBufferSize: number,
 ): Promise<Database> {
   // Not before: it opens the folder by itself soon after it was made.
-  const database: Database = new Level(directory, options);
+  const database: Database = new Level(directory, { ...databaseOptions, maxOpenFiles, writeBufferSize });
   await database.open();
   return database;
 }
@@ -169,6 +176,7 @@ export class LevelStore implements OpenStore {
   private readonly directory: string;
   private readonly databases: Both<Database>;
   private readonly descriptors: Descriptors;
+  private readonly batches: Both<Batch> & { readonly removals: Batch };
   private writing = false;
   /** Why nothing more may be written. */
   private poison: KvorumError | undefined;
@@ -180,13 +188,15 @@ export class LevelStore implements OpenStore {
   constructor(directory: string, databases: Both<Database>, descriptors: Descriptors) {
     this.directory = directory;
     this.databases = databases;
+    const { main, history } = databases;
+    this.batches = { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
     this.descriptors = descriptors;
     this.measuring = setInterval(() => void this.measure(), measureIntervalMs).unref();
   }
 
   getSync(key: ByteString): Uint8Array | undefined {
     try {
-      return this.databaseOf(key).getSync(Buffer.from(key, 'latin1'));
+      return this.databaseOf(key).getSync(lentKey(key));
     } catch (error) {
       if (isOutOfDescriptors(error)) return this.getAgain(key, {});
       throw this.failed('read of', error);
@@ -341,10 +351,9 @@ export class LevelStore implements OpenStore {
 
   /** Put together in slices: it may be large. */
   private async write(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
-    const { main, history } = this.databases;
-    const batch = new Batch(main);
-    let piece: Batch | undefined;
-    let removals: Batch | undefined;
+    const { main: batch, history: piece, removals } = this.batches;
+    // A try before this one may have ended half way.
+    for (const each of [batch, piece, removals]) each.clear();
     let hasHistory = false;
     let count = 0;
     const beganMs = performance.now();
@@ -360,23 +369,19 @@ export class LevelStore implements OpenStore {
         continue;
       }
       if (operation.type === 'delete') {
-        removals ??= new Batch(history);
         removals.add(operation);
         this.noteRemoved(operation.key);
         continue;
       }
       hasHistory = true;
-      piece ??= new Batch(history);
       piece.add(operation);
-      if (piece.bytes < pieceBytes) continue;
-      await piece.write();
-      piece = undefined;
+      if (piece.bytes >= pieceBytes) await piece.write();
     }
-    await piece?.write();
+    await piece.write();
     if (hasHistory) await syncedFolder(join(this.directory, historyFolder), this.descriptors);
     await batch.write();
     await syncedFolder(this.directory, this.descriptors);
-    if (removals === undefined) return;
+    if (removals.bytes === 0) return;
     await removals.write();
     await syncedFolder(join(this.directory, historyFolder), this.descriptors);
     this.reclaim();
@@ -407,7 +412,7 @@ export class LevelStore implements OpenStore {
   private getFrom(snapshots: Snapshots, key: ByteString): Uint8Array | undefined {
     const options = { snapshot: isOfHistory(key) ? snapshots.history : snapshots.main };
     try {
-      return this.databaseOf(key).getSync(Buffer.from(key, 'latin1'), options);
+      return this.databaseOf(key).getSync(lentKey(key), options);
     } catch (error) {
       if (isOutOfDescriptors(error)) return this.getAgain(key, options);
       throw this.failed('read of', error);
@@ -415,8 +420,7 @@ export class LevelStore implements OpenStore {
   }
 
   private getAgain(key: ByteString, options: { snapshot?: Snapshots['main'] }): Uint8Array | undefined {
-    const read = (): Uint8Array | undefined =>
-      this.databaseOf(key).getSync(Buffer.from(key, 'latin1'), options);
+    const read = (): Uint8Array | undefined => this.databaseOf(key).getSync(lentKey(key), options);
     try {
       return this.descriptors.sync('read from the store', read);
     } catch (error) {
@@ -482,7 +486,7 @@ function smaller(a: ByteString, b: ByteString): ByteString {
 }
 
 function isOfHistory(key: ByteString): boolean {
-  return key.startsWith(historyPrefix);
+  return key[0] === historyPrefix[0] && key[1] === historyPrefix[1];
 }
 
 /** The parts of a range by the database that has them, in the order in which they are read. */

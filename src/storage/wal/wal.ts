@@ -70,7 +70,7 @@ export interface LogBase {
  * without one it begins at 1. Throws `DISK`.
  */
 export function createWal(options: SegmentOptions, unit: WalUnit, base: LogBase = noBase): void {
-  assert(!walExists(options.disk, options.directory), `there is a log in ${options.directory} already`);
+  assert(!walExists(options.disk, options.directory), () => `there is a log in ${options.directory} already`);
   assert(unit.truncateSuffix === undefined, 'a new log has nothing to remove');
   checkSizes(options);
   const header = newSegmentHeader(options, 1);
@@ -221,7 +221,7 @@ export class Wal {
     if (index <= this.index.baseIndex) return;
     const term = this.index.termAt(index);
     const isDurable = index <= this.readableIndex && term !== undefined;
-    assert(isDurable && index <= this.knownCommitIndex, `entry ${index} is not durable and committed`);
+    assert(isDurable && index <= this.knownCommitIndex, () => `entry ${index} is not durable and committed`);
     this.enqueue({ entries: [] }, { index, term }, () => this.writer.sealed.dropUpTo(index));
   }
 
@@ -249,11 +249,11 @@ export class Wal {
     if (truncateSuffix !== undefined) {
       assert(
         truncateSuffix <= this.appendedIndex + 1,
-        `entry ${truncateSuffix} is removed but was never appended`,
+        () => `entry ${truncateSuffix} is removed but was never appended`,
       );
       assert(
         truncateSuffix > this.writer.writtenCommitIndex,
-        `entry ${truncateSuffix} is removed but committed`,
+        () => `entry ${truncateSuffix} is removed but committed`,
       );
       this.appendedIndex = truncateSuffix - 1;
       this.readableIndex = Math.min(this.readableIndex, truncateSuffix - 1);
@@ -263,7 +263,7 @@ export class Wal {
       this.appendedIndex++;
       assert(
         entry.index === this.appendedIndex,
-        `entry ${entry.index} appended where ${this.appendedIndex} is next`,
+        () => `entry ${entry.index} appended where ${this.appendedIndex} is next`,
       );
     }
     const bytes = unitBytes(unit, base !== undefined);

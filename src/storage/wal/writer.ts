@@ -17,9 +17,9 @@ import { diskFailure, SegmentPool, type PoolOptions, type Segment } from './segm
 
 /** What becomes durable together. Order of effect: hard state, truncation, entries. */
 export interface WalUnit {
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
   /** Remove all entries from this index on, before `entries` are appended. */
-  readonly truncateSuffix?: LogIndex;
+  readonly truncateSuffix?: LogIndex | undefined;
   readonly entries: readonly LogEntry[];
 }
 
@@ -198,7 +198,7 @@ export class WalWriter {
     const { encoder, index } = this;
     if (unit.hardState !== undefined) {
       const { currentTerm } = unit.hardState;
-      assert(currentTerm >= this.hardState.currentTerm, `the term goes back to ${currentTerm}`);
+      assert(currentTerm >= this.hardState.currentTerm, () => `the term goes back to ${currentTerm}`);
       encoder.hardState(unit.hardState, this.commitIndex);
       this.hardState = unit.hardState;
     }
