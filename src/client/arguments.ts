@@ -2,7 +2,7 @@
 // engine takes, or throws INVALID_ARGUMENT or TOO_LARGE with the argument's name, what is allowed, and what
 // was given.
 
-import { copyBytes, prefixEnd, toByteString, toBytes, type ByteString } from '../base/bytes.js';
+import { copyBytes, pooledCopy, prefixEnd, toByteString, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
@@ -20,6 +20,7 @@ import {
   type ConsistencyLevel,
   type FieldNames,
   type LeaseState,
+  type PutOptions,
   type RangeSelection,
   type TlsOptions,
 } from './options.js';
@@ -85,7 +86,7 @@ export function optionsOf<Options extends object>(options: Options, call: keyof 
   }
   const known = optionNames[call];
   return fieldsOf(options, known, `the options of ${call}`, (name) => {
-    const names = known.list.join(', ');
+    const names = known.join(', ');
     return invalid(`${name} is not an option of ${call}; its options are ${names}`);
   });
 }
@@ -100,8 +101,8 @@ export function fieldsOf<Fields extends object>(
   what: string,
   refuse: (name: string) => KvorumError,
 ): Fields {
-  // From a blank with all the names: an object that grows field by field costs as much as the rest of a call.
-  const fields: Record<string, unknown> = { ...known.blank };
+  // Only those that are given, mostly one or two: each field costs as much as a check.
+  const fields: Record<string, unknown> = {};
   let looksAt = what;
   let ownFields = 0;
   let stranger: string | undefined;
@@ -109,21 +110,22 @@ export function fieldsOf<Fields extends object>(
     for (const name in given) {
       if (!Object.hasOwn(given, name)) continue;
       ownFields++;
-      if (Object.hasOwn(known.blank, name)) continue;
+      if (known.includes(name)) continue;
       stranger = name;
       break;
     }
     if (stranger === undefined) {
-      for (const name of known.list) {
+      for (const name of known) {
         looksAt = name;
-        fields[name] = (given as Record<string, unknown>)[name];
+        const value = (given as Record<string, unknown>)[name];
+        if (value !== undefined) fields[name] = value;
       }
     }
   } catch (cause) {
     throw unreadable(looksAt, cause);
   }
   if (stranger !== undefined) throw refuse(stranger.slice(0, 80));
-  if (ownFields === 0 && !look(what, () => mayHaveFields(given, known.list))) {
+  if (ownFields === 0 && !look(what, () => mayHaveFields(given, known))) {
     throw invalid(`${what} must be a plain object; a Map, a promise and the like have no options`);
   }
   return fields as Fields;
@@ -139,7 +141,7 @@ function mayHaveFields(given: object, known: readonly string[]): boolean {
 
 function bytesOf(value: unknown, name: string): Uint8Array {
   if (typeof value === 'string') {
-    if (!loneSurrogate.test(value)) return toBytes(value);
+    if (!loneSurrogate.test(value)) return pooledCopy(value);
     throw invalid(`${name} contains half of a surrogate pair, which UTF-8 cannot carry; give bytes instead`);
   }
   // A proxy of bytes is an instance of Uint8Array as well, and has none.
@@ -188,13 +190,21 @@ export function boundOf(value: unknown, name: string): ByteString {
   });
 }
 
-/** The value's bytes, as they are now: the caller may change its array afterwards, the write must not. */
+/**
+ * The value's bytes, as they are now: the caller may change its array afterwards, the write must not. They
+ * share their memory with others, so a caller is given a copy of them.
+ */
 export function valueOf(value: unknown, name = 'value'): Uint8Array {
   const bytes = bytesOf(value, name);
   const { valueBytesMax } = storeLimits;
-  if (bytes.length <= valueBytesMax) return typeof value === 'string' ? bytes : copyBytes(bytes);
+  if (bytes.length <= valueBytesMax) return typeof value === 'string' ? bytes : pooledCopy(bytes);
   const message = `${name} has ${bytes.length} bytes, its limit is ${valueBytesMax}; split it over keys`;
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax: valueBytesMax } });
+}
+
+/** Whether a put is more than one write as it is. */
+export function asksForMore({ previous, lease, ttlMs, guard }: PutOptions): boolean {
+  return previous !== undefined || lease !== undefined || ttlMs !== undefined || guard !== undefined;
 }
 
 /** The function of an update. */
@@ -329,7 +339,7 @@ export function deletionOf(given: RangeSelection): { start: ByteString; end: Byt
     throw invalid(`delete takes a key, { prefix } or { start, end }, not ${shown(given)}`);
   }
   const selection = fieldsOf(given, selectionNames, 'the range of delete', (name) => {
-    const fields = selectionNames.list.join(', ');
+    const fields = selectionNames.join(', ');
     return invalid(`${name} is not a field of a range; its fields are ${fields}, and options come after it`);
   });
   const { prefix, start, end } = selection;
@@ -420,7 +430,7 @@ export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
  * What `tls` says, read once. Whether certificates and keys are any good is found out where they are used.
  */
 export function tlsOf(value: unknown): GivenTls {
-  const fields = tlsNames.list.join(', ');
+  const fields = tlsNames.join(', ');
   if (typeof value !== 'object' || value === null || isArray(value) || ArrayBuffer.isView(value)) {
     // A text may be a key.
     const what = typeof value === 'string' ? 'text' : shown(value);
@@ -448,8 +458,8 @@ export function tlsOf(value: unknown): GivenTls {
 /** A string is PEM or a path; bytes are always PEM. */
 function pemOf(value: unknown, option: string): GivenPem | undefined {
   if (value === undefined) return undefined;
-  const bytes = bytesOf(value, option);
-  const text = typeof value === 'string' ? value : new TextDecoder().decode(copyBytes(bytes));
+  const text =
+    typeof value === 'string' ? value : new TextDecoder().decode(copyBytes(bytesOf(value, option)));
   if (text === '') throw invalid(`${option} must not be empty`);
   return { option, text, isPath: typeof value === 'string' && !text.includes('-----BEGIN') };
 }

@@ -70,7 +70,7 @@ import type {
 } from './options.js';
 import { MembersOfCluster } from './members/members.js';
 import { PagedRange } from './range.js';
-import { getOf, readAt, readOf } from './read-requests.js';
+import { getAt, getOf, readAt, readOf } from './read-requests.js';
 import { guardError } from './recipes/line.js';
 import { Recipes } from './recipes/recipes.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
@@ -136,7 +136,7 @@ export class KvorumClient implements Kvorum {
     const condition = check.conditionOf(given);
     const plain = { kind: 'put', key: check.keyOf(key), value: check.valueOf(value) } as const;
     const operation = condition === undefined ? plain : { ...plain, condition };
-    if (given !== options) return this.#putWith(operation, given);
+    if (check.asksForMore(given)) return this.#putWith(operation, given);
     // As `#write` does, without a promise in between.
     const request = { kind: 'write', operation } as const;
     const { revision } = written(await this.#call<'write'>(request, given), request);
@@ -221,12 +221,11 @@ export class KvorumClient implements Kvorum {
     const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
     const calls: TransactCalls = {
       nowMs: () => this.#engine.nowMs(),
-      get: (key, revision, timeLeftMs) =>
-        this.#ask<'get'>({ kind: 'get', key, ...readAt(revision) }, within(timeLeftMs)),
+      get: (key, revision, timeLeftMs) => this.#ask<'get'>(getAt(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
         this.#ask<'range'>({ kind: 'range', ...page, ...readAt(revision) }, within(timeLeftMs)),
       commit: (operation, timeLeftMs) =>
-        this.#commit(operation, { ...within(timeLeftMs), guard: given.guard }),
+        this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
       pause: (time) => pauseFor(this.#engine, Math.min(2 ** time, 200)),
     };
     return transact(check.transactionFunctionOf<T>(fn), calls, timeoutMs, attemptsMax);
@@ -239,7 +238,8 @@ export class KvorumClient implements Kvorum {
       writes(operation) || given.guard !== undefined
         ? await this.#commit(operation, given)
         : await this.#ask<'readTransaction'>({ kind: 'readTransaction', operation, ...readAt(0) }, given);
-    return { ...outcomeOf(operation, answer), revision: answer.revision };
+    const { succeeded, results } = outcomeOf(operation, answer);
+    return { succeeded, results, revision: answer.revision };
   }
 
   async batch(steps: readonly WriteStep[], options: WriteOptions = check.noOptions): Promise<BatchResult> {
@@ -500,7 +500,7 @@ export class KvorumClient implements Kvorum {
         const place = { afterRevision: after.revision, afterSub: after.sub, limit: changesPageMax };
         return this.#ask<'changes'>({ kind: 'changes', ...span, ...place, ...newest, revision }, within());
       },
-      get: (key, revision) => this.#ask<'get'>({ kind: 'get', key, ...readAt(revision) }, within()),
+      get: (key, revision) => this.#ask<'get'>(getAt(key, revision), within()),
       commit: (operation) => this.#ask<'transaction'>({ kind: 'transaction', operation }, within()),
     };
   }

@@ -40,8 +40,8 @@ export class Entry {
     const { key, value, createRevision, modRevision, version, leaseId } = record;
     this.#key = key;
     this.keyText = beyondAscii.test(key) ? Buffer.from(key, 'latin1').toString('utf8') : key;
-    // A decoded value is a view into the whole message it came in.
-    this.value = value.byteLength === value.buffer.byteLength ? value : copyBytes(value);
+    // A value is a view into the whole message it came in, or what a transaction is going to write.
+    this.value = copyBytes(value);
     this.createRevision = createRevision;
     this.modRevision = modRevision;
     this.version = version;

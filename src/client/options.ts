@@ -378,16 +378,11 @@ export interface CollectionOptions<Value, Input = Value> {
 }
 
 /** The names that an object of options may have. */
-export interface FieldNames {
-  readonly list: readonly string[];
-  /** An object that has them all, without values. */
-  readonly blank: Readonly<Record<string, undefined>>;
-}
+export type FieldNames = readonly string[];
 
 /** `names` holds exactly the fields of `Fields`; the compiler sees to it. */
 export function namesOf<Fields>(names: Readonly<Record<keyof Fields, true>>): FieldNames {
-  const list = Object.keys(names);
-  return { list, blank: Object.fromEntries(list.map((name) => [name, undefined])) };
+  return Object.keys(names);
 }
 
 const ofCall: Record<keyof CallOptions, true> = { timeoutMs: true, signal: true };

@@ -12,6 +12,12 @@ export function getOf(key: ByteString, options: ReadOptions): EngineGet {
   return { kind: 'get', consistency, revision, minRevision, readFrom, key };
 }
 
+/** The same by `readAt`. */
+export function getAt(key: ByteString, revision: Revision): EngineGet {
+  const { consistency, minRevision, readFrom } = readAt(revision);
+  return { kind: 'get', consistency, revision, minRevision, readFrom, key };
+}
+
 /** Linearizable for revision 0, the newest; else whatever node has that revision may answer. */
 export function readAt(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
   const consistency = { kind: revision === 0 ? 'linearizable' : 'serializable' } as const;

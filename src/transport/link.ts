@@ -80,7 +80,7 @@ export class Link {
   send(message: Uint8Array): boolean {
     assert(
       message.length <= wireLimits.messageBytesMax,
-      `a message of ${message.length} bytes is over the limit that every receiver enforces`,
+      () => `a message of ${message.length} bytes is over the limit that every receiver enforces`,
     );
     if (this.ended || this.webSocket.readyState !== this.webSocket.OPEN) return false;
     if (this.webSocket.bufferedAmount + message.length > this.bufferedBytesMax) return false;

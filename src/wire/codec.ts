@@ -5,7 +5,7 @@
 // again.
 
 import { RESET_BUFFER_MODE, Packr } from 'msgpackr/pack';
-import { asBuffer } from '../base/bytes.js';
+import { asBuffer, pooledCopy } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { wireLimits } from './limits.js';
 import { scan } from './scan.js';
@@ -32,7 +32,7 @@ const scratchBytesMax = 1_048_576;
  * per view.
  */
 export function packValue(value: WireValue): Uint8Array {
-  const bytes = Buffer.from(packr.pack(value, RESET_BUFFER_MODE));
+  const bytes = pooledCopy(packr.pack(value, RESET_BUFFER_MODE));
   if (bytes.length > scratchBytesMax) packr.useBuffer(Buffer.allocUnsafeSlow(65_536));
   return bytes;
 }

@@ -19,6 +19,8 @@ export interface Direct<T> {
   readonly write: (into: MessageWriter, frame: T) => void;
   /** What it reads is void when the reader finds it odd: the declaration decides about it then. */
   readonly read: (from: MessageReader) => T;
+  /** Which of its frames `write` is for; `undefined`: all. */
+  readonly takes: ((frame: T) => boolean) | undefined;
 }
 
 export interface Frame<T extends Kinded> {
@@ -172,8 +174,9 @@ export function directly<T extends Kinded>(
   declared: Frame<T>,
   write: (into: MessageWriter, frame: NoInfer<T>) => void,
   read: (from: MessageReader) => NoInfer<T>,
+  takes?: (frame: NoInfer<T>) => boolean,
 ): Frame<T> {
-  return { ...declared, direct: { write, read } };
+  return { ...declared, direct: { write, read, takes } };
 }
 
 /** One declaration for each kind of a union. */
@@ -208,7 +211,7 @@ export function frameCodec<T extends Kinded>(table: FrameTable<T>): FrameCodec<T
     },
     writeDirectly: (into, given) => {
       const { direct, arity, number } = byKind[given.kind] as Frame<T>;
-      if (direct === undefined) return false;
+      if (direct === undefined || direct.takes?.(given) === false) return false;
       into.array(arity);
       into.uint(number);
       direct.write(into, given);

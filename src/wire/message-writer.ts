@@ -2,7 +2,7 @@
 // frames that every request has. Byte for byte what the packer makes of the same positions. Must never give
 // out bytes that a later message overwrites.
 
-import type { ByteString } from '../base/bytes.js';
+import { pooledCopy, writeByteString, type ByteString } from '../base/bytes.js';
 
 /** The longest header of an array. */
 const headerBytesMax = 5;
@@ -48,7 +48,7 @@ export class MessageWriter {
       buffer.writeUInt32BE(count, start + 1);
     }
     this.start = at;
-    return Buffer.from(buffer.subarray(start, at));
+    return pooledCopy(buffer.subarray(start, at));
   }
 
   /** An array of values, which follow. */
@@ -106,8 +106,7 @@ export class MessageWriter {
 
   byteString(value: ByteString): void {
     this.beginBinary(value.length);
-    this.buffer.write(value, this.end, 'latin1');
-    this.end += value.length;
+    this.end = writeByteString(this.buffer, value, this.end);
   }
 
   /** The header of so many bytes, and room for them. */

@@ -153,7 +153,7 @@ describe('docs/client.md', () => {
     const named = new Set(
       rows.flatMap(([, names]) => [...(names ?? '').matchAll(/`(\w+)`/g)].map((m) => m[1])),
     );
-    const options = Object.values(optionNames).flatMap(({ list }) => list);
+    const options = Object.values(optionNames).flat();
     const missing = [...options, ...Object.keys(errorCodes)].filter((name) => !named.has(name));
     expect(missing).toEqual([]);
     const defaults = new Map(rows.map(([, name, value]) => [name, value?.trim()]));

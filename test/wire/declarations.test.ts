@@ -185,7 +185,12 @@ describe('by hand', () => {
 });
 
 describe('directly', () => {
-  const direct = cases.filter((each) => each.declared.direct !== undefined);
+  const direct = cases
+    .filter((each) => each.declared.direct !== undefined)
+    .map((each) => ({
+      ...each,
+      arbitrary: each.arbitrary.filter(each.declared.direct?.takes ?? (() => true)),
+    }));
   const codecOf = (declared: Frame<Kinded>): FrameCodec<Kinded> => frameCodec({ [declared.kind]: declared });
   const read = (declared: Frame<Kinded>, bytes: Uint8Array): Kinded | undefined => {
     const reader = new MessageReader();
@@ -201,6 +206,7 @@ describe('directly', () => {
       'server written',
       'server got',
       'server streamData',
+      'server transacted',
       'watch changes',
     ]);
   });

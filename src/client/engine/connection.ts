@@ -2,6 +2,7 @@
 // decides nothing about requests: what is answered, unsent or lost goes to `ConnectionEvents`. Requests leave
 // it exactly once, by one of these three or because the engine takes them back.
 
+import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { decodeServerFrames } from '../../wire/clients/answer-codec.js';
@@ -79,7 +80,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   private readonly events: ConnectionEvents;
   private link: LinkId | undefined;
   /** Sent and not answered, by request number. */
-  private readonly outstanding = new Map<number, SentRequest>();
+  private readonly outstanding = new AscendingMap<SentRequest>();
   private readonly streams: StreamTable;
   private readonly outbox: Outbox;
   private readonly liveness: Liveness;
@@ -205,8 +206,7 @@ export class Connection implements LinkOwner, RequestCarrier {
 
   /** Takes back what was sent and is chosen: it goes elsewhere. */
   takeBack(choose: (request: SentRequest) => boolean): SentRequest[] {
-    const taken: SentRequest[] = [];
-    for (const request of this.outstanding.values()) if (choose(request)) taken.push(request);
+    const taken = this.outstanding.values().filter(choose);
     for (const request of taken) this.forget(request, true);
     return taken;
   }
@@ -443,7 +443,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   private lost(error: KvorumError): void {
     const nowMs = this.context.env.clock.nowMs();
     const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableMs;
-    const requests = [...this.outstanding.values()];
+    const requests = this.outstanding.values();
     this.returnUnsent();
     this.reset();
     this.state = 'down';

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Connection } from './connection.js';
 import type { Connections } from './connections.js';
 import type { EngineContext } from './context.js';
-import type { RequestQueues } from './request-queues.js';
+import type { RequestQueue, RequestQueues } from './request-queues.js';
 import type { PendingRequest } from './pending-request.js';
 import type { Sessions } from './sessions.js';
 import { Suspension } from './liveness.js';
@@ -79,28 +79,28 @@ export class Dispatcher {
 
   private pumpWrites(leader: Connection, nowMs: number): void {
     const { resends, writes } = this.queues;
-    for (const request of resends) {
+    for (let request = resends.first; request !== undefined; request = resends.first) {
       if (!leader.hasRoom(nowMs)) return;
-      resends.delete(request);
+      resends.remove(request);
       if (this.isTooNew(request, leader)) continue;
       // Nothing of it is on its way, and its session may be over: a new stamp is safe and saves a refusal.
       if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) writes.add(request);
       else leader.add(request, nowMs);
     }
-    for (const request of writes) {
+    for (let request = writes.first; request !== undefined; request = writes.first) {
       if (!leader.hasRoom(nowMs)) return;
       if (this.isTooNew(request, leader)) continue;
       if (!this.sessions.stampNext(request, leader.clusterTime, nowMs)) return;
-      writes.delete(request);
+      writes.remove(request);
       leader.add(request, nowMs);
     }
   }
 
-  private pumpReads(waiting: Set<PendingRequest>, nowMs: number): void {
-    for (const request of waiting) {
+  private pumpReads(waiting: RequestQueue, nowMs: number): void {
+    for (let request = waiting.first; request !== undefined; request = waiting.first) {
       const connection = this.connections.forRead(request, nowMs);
       if (connection === undefined) return;
-      waiting.delete(request);
+      waiting.remove(request);
       if (!this.isTooNew(request, connection)) connection.add(request, nowMs);
     }
   }
@@ -116,14 +116,16 @@ export class Dispatcher {
   }
 
   private pumpStatus(nowMs: number): void {
-    for (const request of this.queues.statuses) {
+    for (const request of this.queues.statuses.values()) {
+      // Whoever is told that one has failed may give up others.
+      if (request.state !== 'queued') continue;
       const endpoint = request.rule.endpoint(request.request);
       const connection =
         endpoint === undefined
           ? this.connections.forRead(request, nowMs)
           : this.connections.forAddress(endpoint);
       if (connection?.hasRoom(nowMs) === true) {
-        this.queues.statuses.delete(request);
+        this.queues.statuses.remove(request);
         connection.add(request, nowMs);
       } else if (endpoint !== undefined && connection !== undefined) {
         this.failUnreachable(request, connection);

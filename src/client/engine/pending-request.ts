@@ -50,6 +50,8 @@ export interface RequestOwner {
 export interface RequestFacts extends Timed {
   readonly request: EngineRequest;
   readonly lane: Lane;
+  /** Owned by the queue in which it waits: its number there. */
+  ticket: number;
   readonly isWrite: boolean;
   readonly readFrom: ReadFrom;
   /** Nobody but the leader can answer it. */
@@ -172,6 +174,7 @@ class RequestRecord implements RequestFacts {
   /** The caller's deadline. */
   readonly atMs: number;
   heapIndex = -1;
+  ticket = 0;
   connection: RequestCarrier | undefined = undefined;
   requestId = 0;
   hasLeft = false;

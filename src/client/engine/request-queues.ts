@@ -1,18 +1,33 @@
-// Requests that are not on a connection, in the order in which they came, by what they wait for. Sets,
-// because a request that is given up leaves from the middle. A request is in at most one of them; all
-// together are bounded by `requestsMax`.
+// Requests that are not on a connection, in the order in which they came, by what they wait for. A request is
+// in at most one of them; all together are bounded by `requestsMax`.
 
+import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import type { PendingRequest } from './pending-request.js';
 
+/** First in, first out; a request that is given up leaves from the middle. */
+export class RequestQueue extends AscendingMap<PendingRequest> {
+  private lastTicket = 0;
+
+  add(request: PendingRequest): void {
+    request.ticket = ++this.lastTicket;
+    this.set(request.ticket, request);
+  }
+
+  /** One that is not here is fine. */
+  remove(request: PendingRequest): void {
+    if (this.get(request.ticket) === request) this.delete(request.ticket);
+  }
+}
+
 export class RequestQueues {
   /** Writes that have their stamp already. */
-  readonly resends = new Set<PendingRequest>();
+  readonly resends = new RequestQueue();
   /** Writes that need a stamp. */
-  readonly writes = new Set<PendingRequest>();
-  readonly leaderReads = new Set<PendingRequest>();
-  readonly reads = new Set<PendingRequest>();
-  readonly statuses = new Set<PendingRequest>();
+  readonly writes = new RequestQueue();
+  readonly leaderReads = new RequestQueue();
+  readonly reads = new RequestQueue();
+  readonly statuses = new RequestQueue();
   /** Back off. */
   readonly delayed = new Set<PendingRequest>();
 
@@ -31,7 +46,7 @@ export class RequestQueues {
   remove(request: PendingRequest): void {
     switch (request.state) {
       case 'queued':
-        this.queueOf(request).delete(request);
+        this.queueOf(request).remove(request);
         return;
       case 'delayed':
         this.delayed.delete(request);
@@ -44,7 +59,7 @@ export class RequestQueues {
     }
   }
 
-  private queueOf(request: PendingRequest): Set<PendingRequest> {
+  private queueOf(request: PendingRequest): RequestQueue {
     switch (request.lane) {
       case 'write':
         return request.session === undefined ? this.writes : this.resends;

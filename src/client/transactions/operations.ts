@@ -111,11 +111,13 @@ const numberFields = ['version', 'createRevision', 'modRevision', 'leaseId'] as 
 /** `name`: where it stands, for messages. */
 export function transactionOf(given: Transaction, name = 'the transaction'): TransactionOperation {
   const { compare, success, failure } = fields(given, transactionNames, name);
+  const compares: Compare[] = [];
+  listOf(compare, `compare of ${name}`).forEach((one, at) => {
+    compares.push(...comparesOf(one as CompareOptions, `compare[${at}] of ${name}`));
+  });
   return {
     kind: 'transaction',
-    compare: listOf(compare, `compare of ${name}`).flatMap((one, at) =>
-      comparesOf(one as CompareOptions, `compare[${at}] of ${name}`),
-    ),
+    compare: compares,
     success: stepsOf(success, `success`, name),
     failure: stepsOf(failure, `failure`, name),
   };
@@ -191,16 +193,20 @@ function missing({ results, revision, path }: TransactionAnswer): never {
 
 /** Whether some way through it writes: else it is a read. */
 export function writes({ success, failure }: TransactionOperation): boolean {
-  return [...success, ...failure].some((step) => {
-    if (step.kind === 'transaction') return writes(step);
-    return step.kind !== 'get' && step.kind !== 'range';
-  });
+  return success.some(isWriting) || failure.some(isWriting);
+}
+
+function isWriting(step: Operation): boolean {
+  return step.kind === 'transaction' ? writes(step) : step.kind !== 'get' && step.kind !== 'range';
 }
 
 function stepsOf(given: unknown, branch: string, name: string): Operation[] {
-  return listOf(given, `${branch} of ${name}`).flatMap((step, at) =>
-    stepOf(step, `${branch}[${at}] of ${name}`),
-  );
+  // Not by `flatMap`, which takes as long as all checks of a step.
+  const steps: Operation[] = [];
+  listOf(given, `${branch} of ${name}`).forEach((step, at) => {
+    steps.push(...stepOf(step, `${branch}[${at}] of ${name}`));
+  });
+  return steps;
 }
 
 function stepOf(given: unknown, name: string): Operation[] {
@@ -228,11 +234,10 @@ function stepOf(given: unknown, name: string): Operation[] {
 function operationOf(step: AnyStep, kind: StepKind, name: string): Operation {
   const keyOf = (): ByteString => check.keyOf(step[kind], `${kind} in ${name}`);
   switch (kind) {
-    case 'put':
-      return {
-        ...{ kind, key: keyOf(), value: check.valueOf(step.value, `value in ${name}`) },
-        ...leaseOf(step, name),
-      };
+    case 'put': {
+      const put = { kind, key: keyOf(), value: check.valueOf(step.value, `value in ${name}`) };
+      return step.lease === undefined ? put : { ...put, ...leaseOf(step, name) };
+    }
     case 'get':
       return { kind, key: keyOf() };
     case 'increment':
@@ -360,6 +365,6 @@ function fields<Fields extends object>(
     throw check.invalid(`${name} must be an object, not ${check.shown(given)}`);
   }
   return check.fieldsOf(given, known, name, (field) =>
-    check.invalid(`${field} is not a field of ${name}; its fields are ${known.list.join(', ')}`),
+    check.invalid(`${field} is not a field of ${name}; its fields are ${known.join(', ')}`),
   );
 }

@@ -92,7 +92,7 @@ export function rangesOf({ key, ranges, prefix, start, end }: WatchSelection): K
       throw check.invalid(`ranges[${at}] must be an object with a prefix, or start and end`);
     }
     const fields = check.fieldsOf(range, selectionNames, `ranges[${at}]`, (name) =>
-      check.invalid(`${name} is no field of a range; they are ${selectionNames.list.join(', ')}`),
+      check.invalid(`${name} is no field of a range; they are ${selectionNames.join(', ')}`),
     );
     return check.rangeOf(fields);
   });

@@ -194,14 +194,35 @@ const stepResult = {
 };
 
 /** A transaction that was done, or judged and read. */
-const transacted = frame(13, 'transacted', {
-  requestId,
-  revision: count,
-  /** One byte for each transaction that was reached: 1 where all compares held, else 0. */
-  path: byteString(kvLimits.transactionsMax, 1),
-  /** Of each step that was done and is no put, in order. */
-  results: listOf(row('result', stepResult), kvLimits.transactionOperationsMax),
-});
+const transacted = directly(
+  frame(13, 'transacted', {
+    requestId,
+    revision: count,
+    /** One byte for each transaction that was reached: 1 where all compares held, else 0. */
+    path: byteString(kvLimits.transactionsMax, 1),
+    /** Of each step that was done and is no put, in order. */
+    results: listOf(row('result', stepResult), kvLimits.transactionOperationsMax),
+  }),
+  (into, { requestId: answered, revision, path }) => {
+    into.uint(answered);
+    into.uint(revision);
+    into.byteString(path);
+    into.array(0);
+  },
+  (from) => {
+    const found = {
+      kind: 'transacted' as const,
+      requestId: from.uint(),
+      revision: from.uint(),
+      path: from.byteString(kvLimits.transactionsMax, 1),
+      results: [],
+    };
+    if (from.array() !== 0) from.odd();
+    return found;
+  },
+  // Of one that only puts.
+  ({ results }) => results.length === 0,
+);
 export type TransactionAnswer = FrameOf<typeof transacted>;
 
 /** One page of changes, of one key or of many. */

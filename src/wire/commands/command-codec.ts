@@ -2,7 +2,7 @@
 // verbatim; every node reads the same bytes as the same command, for ever (layout.ts). Limits are those of
 // the store, the same on every node.
 
-import { asBuffer } from '../../base/bytes.js';
+import { asBuffer, pooledBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import {
   clientCommand,
@@ -24,6 +24,7 @@ import {
   newFindings,
   readText,
   readUint,
+  repeatedTextReader,
   uintBytes,
   writeText,
   writeUint,
@@ -92,6 +93,7 @@ const leaderCodecs: {
   },
 };
 
+const readSessionId = repeatedTextReader();
 const operationKinds = byNumber(operationCodecs);
 const leaderKinds = byNumber(leaderCodecs);
 
@@ -99,7 +101,7 @@ const leaderKinds = byNumber(leaderCodecs);
 export function encodeCommand(command: Command): Uint8Array {
   if (command.kind !== 'client') {
     const codec = leaderCodecs[command.kind] as LeaderCommandCodec<LeaderCommand>;
-    const bytes = Buffer.allocUnsafe(1 + codec.size);
+    const bytes = pooledBytes(1 + codec.size);
     bytes[0] = codec.number;
     codec.write(bytes, command);
     return bytes;
@@ -108,7 +110,7 @@ export function encodeCommand(command: Command): Uint8Array {
   const codec = codecOf(operation.kind);
   const numberAt = operationAt + (guard === undefined ? 0 : guardBytes + guard.key.length);
   const fieldsAt = numberAt + operationHeaderBytes;
-  const bytes = Buffer.allocUnsafe(fieldsAt + codec.size(operation));
+  const bytes = pooledBytes(fieldsAt + codec.size(operation));
   bytes[0] = guard === undefined ? clientNumber : guardedNumber;
   writeText(bytes, sessionIdAt, session.sessionId);
   writeUint(bytes, createdAt, session.createdClusterTimeMs);
@@ -231,7 +233,7 @@ function readGuard(bytes: Buffer, at: number): Guard {
 
 function readSession(bytes: Buffer, at: number): SessionStamp {
   return {
-    sessionId: readText(bytes, at + sessionIdAt, at + createdAt),
+    sessionId: readSessionId(bytes, at + sessionIdAt, at + createdAt),
     createdClusterTimeMs: readUint(bytes, at + createdAt),
     sequence: readUint(bytes, at + sequenceAt),
     acknowledgedThrough: readUint(bytes, at + acknowledgedAt),

@@ -73,13 +73,15 @@ export function encodeEntryPayload(
   const bytesMax = commands.length > 1 ? entryLimits.bytesMax - stampsBytes : commandBytesMax;
   assert(
     commands.length <= entryLimits.commandsMax && commandBytes <= bytesMax,
-    `an entry of ${commands.length} commands and ${commandBytes + stampsBytes} bytes is over its limits`,
+    () =>
+      `an entry of ${commands.length} commands and ${commandBytes + stampsBytes} bytes is over its limits`,
   );
   assert(
     isTime(times.clusterTimeMs) && isTime(times.wallTimeMs),
-    `times of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
+    () =>
+      `times of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
   );
-  assert(isLevel(level), `the format level of an entry must be 1 .. 255, not ${level}`);
+  assert(isLevel(level), () => `the format level of an entry must be 1 .. 255, not ${level}`);
   // Not from Buffer's shared pool: an entry lives long in caches, and must not keep its pool alive with it.
   const payload = Buffer.allocUnsafeSlow(
     entryHeaderBytes + commands.length * commandHeaderBytes + stampsBytes + commandBytes,

@@ -12,7 +12,7 @@
 //                         the order of the flags
 
 import { assert } from '../../base/assert.js';
-import { joinWords, type ByteString } from '../../base/bytes.js';
+import { hasByteString, joinWords, writeByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
 
@@ -53,18 +53,32 @@ const highMax = 0x1f_ffff;
 
 export function writeUint(into: Buffer, at: number, value: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, 'a number of a command is no integer 0 .. 2^53-1');
-  into.writeUInt32LE(value >>> 0, at);
-  into.writeUInt32LE(Math.floor(value / 0x1_0000_0000), at + 4);
+  writeLittleWord(into, at, value | 0);
+  writeLittleWord(into, at + 4, Math.floor(value / 0x1_0000_0000));
 }
 
 /** Of bytes that `checkUint` has passed. */
 export function readUint(bytes: Buffer, at: number): number {
-  return joinWords(bytes.readUInt32LE(at + 4), bytes.readUInt32LE(at));
+  return joinWords(littleWordAt(bytes, at + 4), littleWordAt(bytes, at));
+}
+
+/** Buffer's own methods look at their arguments, and take three times as long. */
+function littleWordAt(bytes: Buffer, at: number): number {
+  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
+  const high = (bytes[at + 2] as number) | ((bytes[at + 3] as number) << 8);
+  return ((high << 16) | low) >>> 0;
+}
+
+function writeLittleWord(into: Buffer, at: number, word: number): void {
+  into[at] = word;
+  into[at + 1] = word >> 8;
+  into[at + 2] = word >> 16;
+  into[at + 3] = word >> 24;
 }
 
 /** Throws `PROTOCOL` for a number of 2^53 or more. The caller has checked that there are enough bytes. */
 export function checkUint(bytes: Buffer, at: number, name: string, min = 0): void {
-  const isSafe = bytes.readUInt32LE(at + 4) <= highMax;
+  const isSafe = littleWordAt(bytes, at + 4) <= highMax;
   if (isSafe && (min === 0 || readUint(bytes, at) >= min)) return;
   malformed(`${name} must be an integer ${min} .. 2^53-1`);
 }
@@ -76,11 +90,23 @@ export function checkRoom(at: number, bytes: number, end: number): void {
 
 /** Returns where it ends. */
 export function writeText(into: Buffer, at: number, text: ByteString): number {
-  return at + into.write(text, at, 'latin1');
+  return writeByteString(into, text, at);
 }
 
 export function readText(bytes: Buffer, at: number, end: number): ByteString {
   return bytes.toString('latin1', at, end);
+}
+
+/**
+ * As `readText`, for a field that is mostly what it was in the command before: then it is the same string,
+ * which is neither made nor hashed again when it is looked up.
+ */
+export function repeatedTextReader(): typeof readText {
+  let last: ByteString = '';
+  return (bytes, at, end) => {
+    if (last.length !== end - at || !hasByteString(bytes, last, at)) last = readText(bytes, at, end);
+    return last;
+  };
 }
 
 export function malformed(what: string): never {

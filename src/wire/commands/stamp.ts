@@ -10,9 +10,10 @@ import type { PrincipalName } from '../../kv/commands.js';
 import type { Software } from '../../kv/format-level.js';
 import { stampBytesMax } from '../limits.js';
 import { isOfClient } from './command-codec.js';
-import { malformed, readText, writeText } from './layout.js';
+import { malformed, repeatedTextReader, writeText } from './layout.js';
 
 const principalKind = 1;
+const readName = repeatedTextReader();
 
 /** Length of the stamp, bytes. */
 export function stampBytes(principal: PrincipalName | undefined): number {
@@ -47,5 +48,5 @@ export function checkStamp(
 
 /** Of a stamp that `checkStamp` has passed. */
 export function readStamp(bytes: Buffer, at: number, end: number): PrincipalName {
-  return readText(bytes, at + 1, end);
+  return readName(bytes, at + 1, end);
 }
