@@ -1,7 +1,9 @@
 // Watches of `npm run bench:watches`, in a process of their own: opens them, counts what each is given, and
 // how long that was under way. Values begin with when they were written, by the monotonic clock of this
-// machine. Talks with its parent: `ready` when all have begun, the figures when it is asked for them.
+// machine. Talks with its parent: `loaded`, which that answers when they are to begin; `ready` when all have;
+// the figures when it is asked for them.
 
+import { once } from 'node:events';
 import { createHistogram } from 'node:perf_hooks';
 import { connect, type Watch, type WatchOptions } from '../../src/client/index.js';
 
@@ -46,6 +48,8 @@ async function watchAll({ endpoints, connections, watches }: WatchClients): Prom
       }
     }
   };
+  process.send?.('loaded');
+  await once(process, 'message');
   for (let connection = 0; connection < connections; connection++) {
     const client = await connect({ endpoints });
     for (const options of watches) {

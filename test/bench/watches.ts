@@ -44,6 +44,13 @@ class Watchers {
   }
 
   static async start(all: readonly WatchClients[]): Promise<Watchers> {
+    const watchers = await Watchers.load(all);
+    await watchers.begin();
+    return watchers;
+  }
+
+  /** To load their TypeScript takes seconds of a processor, which are not to be measured. */
+  static async load(all: readonly WatchClients[]): Promise<Watchers> {
     const path = fileURLToPath(new URL('watch-clients.ts', import.meta.url));
     const children = all.map((clients) =>
       fork(path, [JSON.stringify(clients)], { execArgv: process.execArgv }),
@@ -53,10 +60,18 @@ class Watchers {
     return new Watchers(children);
   }
 
+  async begin(): Promise<void> {
+    await this.ask('begin');
+  }
+
   async figures(): Promise<readonly WatchFigures[]> {
+    return (await this.ask('figures')) as WatchFigures[];
+  }
+
+  private ask(what: string): Promise<unknown[]> {
     const answers = this.children.map((child) => answerOf(child));
-    for (const child of this.children) child.send('figures');
-    return (await Promise.all(answers)) as WatchFigures[];
+    for (const child of this.children) child.send(what);
+    return Promise.all(answers);
   }
 
   end(): void {
@@ -93,16 +108,20 @@ async function writeAt(rate: number, keyOf: (at: number) => string, { writer }: 
 }
 
 /** As many puts as the cluster takes, by so many clients; per second, and what each costs. */
-async function putRate(clients: number, bench: Bench, forSeconds = seconds): Promise<[number, number]> {
+async function putRate(
+  clients: number,
+  bench: Bench,
+  until: Promise<unknown> = aWhile(seconds * 1_000),
+): Promise<[number, number]> {
   const meter = new ProcessorMeter(bench.nodes);
-  const endMs = performance.now() + forSeconds * 1_000;
-  let written = 0;
+  const startedMs = performance.now();
+  let [written, isOver] = [0, false];
   const one = async (client: number): Promise<void> => {
-    while (performance.now() < endMs)
-      await bench.writer.put(`load/${client}/${written++ % 1_000}`, stamped());
+    while (!isOver) await bench.writer.put(`load/${client}/${written++ % 1_000}`, stamped());
   };
-  await Promise.all(Array.from({ length: clients }, (_, client) => one(client)));
-  return [written / forSeconds, meter.read(written).processorMicroseconds];
+  const end = until.finally(() => (isOver = true));
+  await Promise.all([end, ...Array.from({ length: clients }, (_, client) => one(client))]);
+  return [(1_000 * written) / (performance.now() - startedMs), meter.read(written).processorMicroseconds];
 }
 
 async function distinct(bench: Bench): Promise<void> {
@@ -195,24 +214,26 @@ async function behind(bench: Bench): Promise<void> {
     );
     await Promise.all(batches);
   }
-  await putRate(64, bench);
-  const [rateBefore] = await putRate(64, bench);
-  const startedMs = performance.now();
-  const during = putRate(64, bench);
   const watches = [{ prefix: 'b/', startRevision }];
-  const watchers = await Watchers.start([{ endpoints: bench.endpoints, connections: 1, watches }]);
-  let events = 0;
-  while (events < eventCount) {
-    await aWhile(100);
-    for (const figures of await watchers.figures()) events += figures.events;
-  }
+  const watchers = await Watchers.load([{ endpoints: bench.endpoints, connections: 1, watches }]);
+  const catchUp = async (): Promise<void> => {
+    await watchers.begin();
+    for (let events = 0; events < eventCount;) {
+      await aWhile(100);
+      for (const figures of await watchers.figures()) events += figures.events;
+    }
+  };
+  await putRate(64, bench);
+  const [before] = await putRate(64, bench);
+  const startedMs = performance.now();
+  const [during] = await putRate(64, bench, catchUp());
   const tookSeconds = (performance.now() - startedMs) / 1_000;
-  const [rateDuring] = await during;
   watchers.end();
-  const eventRate = Math.round(events / tookSeconds);
+  const [after] = await putRate(64, bench);
   console.log(
-    `${eventCount} events behind: ${eventRate} events/s for ${tookSeconds.toFixed(1)} s, with the start ` +
-      `of the process; puts ${Math.round(rateBefore)}/s before, ${Math.round(rateDuring)}/s for ${seconds} s`,
+    `${eventCount} events behind: ${Math.round(eventCount / tookSeconds)} events/s; puts ` +
+      `${Math.round(before)}/s before, ${Math.round(during)}/s during ` +
+      `(${Math.round((200 * during) / (before + after))} %), ${Math.round(after)}/s after`,
   );
 }
 
