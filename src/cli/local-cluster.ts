@@ -13,12 +13,6 @@ import { localCertificates, type LocalCertificates } from './certificates/local.
 import { UsageError } from './terminal/exit-codes.js';
 import { commandPath } from './terminal/paths.js';
 
-/**
- * Of V8, MiB: what a node has in flight then dies young, which saves 5 to 10 % of its processor time and
- * costs 25 MB. Only the command line can say so; `docs/operations.md` advises it for nodes that others start.
- */
-const nodeFlags = ['--max-semi-space-size=32'];
-
 export interface LocalNode {
   readonly id: string;
   /** host:port */
@@ -135,7 +129,7 @@ export class LocalCluster {
     flags.push(...(this.options.flagsOf?.(nodeId) ?? []));
     const child = spawn(
       process.execPath,
-      [...nodeFlags, commandPath, 'start', ...flags, '--log-level', this.options.logLevel ?? 'warn'],
+      [commandPath, 'start', ...flags, '--log-level', this.options.logLevel ?? 'warn'],
       {
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
         detached: hasOwnGroup,

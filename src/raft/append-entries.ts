@@ -15,11 +15,11 @@ import type { LogEntry, LogIndex, NodeId, Term } from './types.js';
 /** A message of the leader of currentTerm arrived: follow it and put off the election. */
 export function followLeader(state: RaftState, leaderId: NodeId): Follower {
   const { role } = state;
-  assert(role.name !== 'leader', `${leaderId} and ${state.nodeId} both lead term ${state.currentTerm}`);
+  assert(role.name !== 'leader', () => `${leaderId} and ${state.nodeId} both lead term ${state.currentTerm}`);
   if (role.name === 'follower' && role.leaderId !== undefined) {
     assert(
       role.leaderId === leaderId,
-      `${leaderId} and ${role.leaderId} both lead term ${state.currentTerm}`,
+      () => `${leaderId} and ${role.leaderId} both lead term ${state.currentTerm}`,
     );
     role.leaderHeardMs = state.now;
     role.isLeaderLinkDown = false;
@@ -60,7 +60,7 @@ export function handleAppendEntries(state: RaftState, message: AppendEntries): v
 export function commitThrough(state: RaftState, index: LogIndex): void {
   assert(
     index <= state.log.lastIndex,
-    `commit index ${index} is beyond a log that ends at ${state.log.lastIndex}`,
+    () => `commit index ${index} is beyond a log that ends at ${state.log.lastIndex}`,
   );
   state.commitIndex = Math.max(state.commitIndex, index);
 }
@@ -97,7 +97,10 @@ function appendNew(state: RaftState, entries: readonly LogEntry[]): void {
   if (firstIndex <= log.lastIndex) {
     // 3. "If an existing entry conflicts with a new one (same index but different terms), delete the existing
     // entry and all that follow it".
-    assert(firstIndex > state.commitIndex, `the leader's entry ${firstIndex} conflicts with a committed one`);
+    assert(
+      firstIndex > state.commitIndex,
+      () => `the leader's entry ${firstIndex} conflicts with a committed one`,
+    );
     log.truncateSuffix(firstIndex);
     state.units.truncatedTo(firstIndex - 1);
     noteTruncated(state, firstIndex);

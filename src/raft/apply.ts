@@ -12,7 +12,10 @@ import type { LogEntry, LogIndex } from './types.js';
 /** The state machine has applied everything through `index`. */
 export function noteApplied(state: RaftState, index: LogIndex): void {
   const { apply } = state;
-  assert(index <= apply.handedOutIndex, `applied ${index}, but only ${apply.handedOutIndex} was handed out`);
+  assert(
+    index <= apply.handedOutIndex,
+    () => `applied ${index}, but only ${apply.handedOutIndex} was handed out`,
+  );
   apply.appliedIndex = Math.max(apply.appliedIndex, index);
   apply.open.releaseThrough(index);
 }
@@ -58,7 +61,7 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
     const isExpected = entry.index === index && index <= endIndex && entry.term === log.termAt(index);
     assert(
       isExpected,
-      `the disk returned entry ${entry.index} of term ${entry.term} where ${index} was to be applied`,
+      () => `the disk returned entry ${entry.index} of term ${entry.term} where ${index} was to be applied`,
     );
   }
   handOut(state, entries);

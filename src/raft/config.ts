@@ -50,6 +50,14 @@ export const raftSettings = {
     unit: 'ms',
     words: '… and this, if an election is not due before',
   },
+  startElectionMsMin: {
+    default: 200,
+    min: 1,
+    max: timeMsMax,
+    unit: 'ms',
+    words:
+      'takes the place of `electionTimeoutMsMin`, if it is less, the first time after a node has started',
+  },
   diskHungMs: {
     default: 5_000,
     min: 1,
@@ -100,7 +108,7 @@ export const raftSettings = {
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'of durable entries kept in memory, applied or not',
+    words: 'of durable entries kept in memory until they are applied, and all followers have them',
   },
   readsMax: {
     default: 10_000,

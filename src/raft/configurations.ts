@@ -33,7 +33,7 @@ export class Configurations {
   }
 
   append(index: LogIndex, configuration: Configuration): void {
-    assert(index > this.latestIndex, `configuration ${index} comes after that of ${this.latestIndex}`);
+    assert(index > this.latestIndex, () => `configuration ${index} comes after that of ${this.latestIndex}`);
     this.known.push({ index, configuration });
   }
 

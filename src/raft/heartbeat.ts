@@ -90,7 +90,9 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   // The leader caps leaderCommit at what this member acknowledged in this term, durably.
   assert(
     message.leaderCommit <= state.log.lastIndex,
-    `entry ${message.leaderCommit} was acknowledged by this disk, but its log ends at ${state.log.lastIndex}`,
+    () =>
+      `entry ${message.leaderCommit} was acknowledged by this disk, ` +
+      `but its log ends at ${state.log.lastIndex}`,
   );
   commitThrough(state, message.leaderCommit);
   sendHeartbeatResult(state, message.from, message.round, promise(state));

@@ -95,7 +95,7 @@ export class Log {
   ): LogEntry[] {
     assert(
       firstIndex >= this.cacheFirstIndex && firstIndex <= this.last,
-      `entry ${firstIndex} is not in memory`,
+      () => `entry ${firstIndex} is not in memory`,
     );
     const start = this.head + firstIndex - this.cacheFirstIndex;
     const end = start + Math.min(limits.entriesMax, Math.min(lastIndex, this.last) - firstIndex + 1);
@@ -114,10 +114,10 @@ export class Log {
     for (const entry of entries) {
       assert(
         entry.index === this.last + 1,
-        `entry ${entry.index} does not continue a log that ends at ${this.last}`,
+        () => `entry ${entry.index} does not continue a log that ends at ${this.last}`,
       );
       const lastTerm = this.lastTerm;
-      assert(entry.term >= lastTerm, `entry ${entry.index} has term ${entry.term}, after ${lastTerm}`);
+      assert(entry.term >= lastTerm, () => `entry ${entry.index} has term ${entry.term}, after ${lastTerm}`);
       // The base's term is of no run: the first entry after it begins one, also in the same term.
       const isNewRun = this.runs.length === 0 || entry.term > lastTerm;
       if (isNewRun) this.runs.push({ firstIndex: entry.index, term: entry.term });
@@ -131,7 +131,7 @@ export class Log {
   truncateSuffix(firstIndex: LogIndex): void {
     assert(
       firstIndex > this.baseIndex && firstIndex <= this.last,
-      `cannot truncate the log from ${firstIndex}`,
+      () => `cannot truncate the log from ${firstIndex}`,
     );
     const kept = Math.max(0, firstIndex - this.cacheFirstIndex);
     for (let slot = this.head + kept; slot < this.cache.length; slot++) {
@@ -151,7 +151,7 @@ export class Log {
     if (index <= this.base.index) return;
     assert(
       index <= this.durable,
-      `cannot truncate through ${index} a log that is durable to ${this.durable}`,
+      () => `cannot truncate through ${index} a log that is durable to ${this.durable}`,
     );
     const term = this.termAt(index) as Term;
     const kept = index === this.last ? [] : this.runs.slice(this.runOf(index + 1));
@@ -169,7 +169,7 @@ export class Log {
    * Everything through `index` is durable, and the log has not been truncated below it since it was written.
    */
   markDurable(index: LogIndex): void {
-    assert(index <= this.last, `index ${index} cannot be durable in a log that ends at ${this.last}`);
+    assert(index <= this.last, () => `index ${index} cannot be durable in a log that ends at ${this.last}`);
     this.durable = Math.max(this.durable, index);
   }
 
@@ -190,12 +190,14 @@ export class Log {
     return candidate === this.baseIndex && this.baseTerm > term ? candidate - 1 : candidate;
   }
 
-  /** Drops payloads from the front, durable ones only, until at most `bytesMax` are in memory. */
-  evict(bytesMax: number): void {
+  /**
+   * Drops payloads from the front, durable ones only, none above `through`, until at most `bytesMax` stay.
+   */
+  evict(bytesMax: number, through: LogIndex = Infinity): void {
     if (this.cachedBytes <= bytesMax) return;
     while (this.cachedBytes > bytesMax) {
       const first = this.cache[this.head];
-      if (first === undefined || first.index > this.durable) break;
+      if (first === undefined || first.index > this.durable || first.index > through) break;
       this.dropFirstPayload();
     }
     this.compactCache();
@@ -230,7 +232,7 @@ export class Log {
   private checkRecovered(recovered: RecoveredLog): void {
     assert(
       this.baseIndex >= 0 && (this.baseIndex === 0) === (this.baseTerm === 0),
-      `a log that begins after entry ${this.baseIndex} of term ${this.baseTerm}`,
+      () => `a log that begins after entry ${this.baseIndex} of term ${this.baseTerm}`,
     );
     let previous: TermRun = { firstIndex: this.baseIndex, term: this.baseTerm };
     for (const [position, run] of this.runs.entries()) {
@@ -238,7 +240,7 @@ export class Log {
         position === 0
           ? run.firstIndex === this.baseIndex + 1 && run.term >= previous.term
           : run.firstIndex > previous.firstIndex && run.term > previous.term;
-      assert(follows, `recovered term run at ${run.firstIndex} does not continue the one before`);
+      assert(follows, () => `recovered term run at ${run.firstIndex} does not continue the one before`);
       previous = run;
     }
     assert(previous.firstIndex <= this.last, 'a recovered term run begins after the end of the log');
@@ -252,7 +254,7 @@ export class Log {
       index++;
       assert(
         entry.index === index && entry.term === this.termAt(index),
-        `recovered entry ${entry.index} is not the entry ${index} of the recovered log`,
+        () => `recovered entry ${entry.index} is not the entry ${index} of the recovered log`,
       );
     }
   }

@@ -101,8 +101,11 @@ export class Progress {
 
   /** A message with entries through `lastIndex` left. */
   sent(lastIndex: LogIndex, bytes: number): void {
-    assert(this.currentMode !== 'snapshot', `entries sent to ${this.peer}, which needs a snapshot first`);
-    assert(lastIndex >= this.next, `entries through ${lastIndex} sent while ${this.next} was next`);
+    assert(
+      this.currentMode !== 'snapshot',
+      () => `entries sent to ${this.peer}, which needs a snapshot first`,
+    );
+    assert(lastIndex >= this.next, () => `entries through ${lastIndex} sent while ${this.next} was next`);
     if (this.currentMode === 'probe') {
       this.probeUnanswered = true;
       return;

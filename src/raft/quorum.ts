@@ -64,15 +64,17 @@ function majorityResult(voters: readonly NodeId[], votes: Votes): VoteResult {
 
 function majorityValue(voters: readonly NodeId[], valueOf: (node: NodeId) => number): number {
   assert(voters.length > 0, 'a configuration without voters has no majority');
-  const values = voters.map(valueOf).sort(descending);
+  // Sorted by insertion, the largest first: `sort` takes longer to begin than this to end.
+  const values = voters.map(valueOf);
+  for (let next = 1; next < values.length; next++) {
+    const value = values[next] as number;
+    let at = next;
+    for (; at > 0 && (values[at - 1] as number) < value; at--) values[at] = values[at - 1] as number;
+    values[at] = value;
+  }
   return values[majorityOf(voters) - 1] as number;
 }
 
 function majorityOf(voters: readonly NodeId[]): number {
   return Math.floor(voters.length / 2) + 1;
-}
-
-function descending(a: number, b: number): number {
-  // Not b - a: that is NaN for two infinities.
-  return a === b ? 0 : a < b ? 1 : -1;
 }

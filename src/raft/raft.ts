@@ -22,7 +22,7 @@ import { readIndex } from './reads.js';
 import { Refusals, type VoterAnswer } from './refusals.js';
 import { receive } from './receive.js';
 import { advanceCommitIndex, propose, receiveEntriesToSend, sendAppends } from './replication.js';
-import { canCampaign, leaderIdOf, newElectionDeadlineMs } from './roles.js';
+import { canCampaign, leaderIdOf, firstElectionDeadlineMs } from './roles.js';
 import { resetPeer, snapshotEnded, truncatePrefix } from './snapshot.js';
 import type { RaftState, Role } from './state.js';
 import { startTransfer } from './transfer.js';
@@ -81,6 +81,19 @@ export interface PeerProgress {
   readonly hasAnswered: boolean;
   /** From a heartbeat to its answer, ms, smoothed; `undefined` before the first. */
   readonly roundTripMs?: number | undefined;
+}
+
+/**
+ * Of entries that nobody is known to need: for followers that are a moment behind when this one is elected.
+ */
+const spentBytesMax = 2 * 1_048_576;
+
+/** Entries through here were given to the state machine, and all followers have them if this member leads. */
+function spentThrough({ apply, role }: RaftState): LogIndex {
+  let through = apply.handedOutIndex;
+  if (role.name !== 'leader') return through;
+  for (const { matchIndex } of role.progress.values()) through = Math.min(through, matchIndex);
+  return through;
 }
 
 export class Raft {
@@ -147,7 +160,7 @@ export class Raft {
     this.state.configurations.commitThrough(commitIndex);
     // A member that is alone waits for nobody.
     const isAlone = canCampaign(this.state) && peersOf(this.state.configuration, nodeId).length === 0;
-    if (!isAlone) role.electionDeadlineMs = newElectionDeadlineMs(this.state);
+    if (!isAlone) role.electionDeadlineMs = firstElectionDeadlineMs(this.state);
     log.evict(config.entryCacheBytesMax);
   }
 
@@ -158,7 +171,7 @@ export class Raft {
    */
   step(input: Input): Output {
     const { state } = this;
-    assert(input.now >= state.now, `the time went back from ${state.now} to ${input.now}`);
+    assert(input.now >= state.now, () => `the time went back from ${state.now} to ${input.now}`);
     state.now = input.now;
     switch (input.kind) {
       case 'message':
@@ -404,6 +417,7 @@ export class Raft {
     }
     handOutCommitted(state);
     state.log.evict(state.config.entryCacheBytesMax);
+    state.log.evict(spentBytesMax, spentThrough(state));
     return this.putOut();
   }
 

@@ -200,7 +200,7 @@ function transmit(state: RaftState, progress: Progress, entries: readonly LogEnt
   const prevLogTerm = state.log.termAt(prevLogIndex);
   assert(
     prevLogTerm !== undefined,
-    `entry ${prevLogIndex}, before the next one for ${progress.peer}, is not in the log`,
+    () => `entry ${prevLogIndex}, before the next one for ${progress.peer}, is not in the log`,
   );
   progress.commitIndexSent = Math.max(
     progress.commitIndexSent,

@@ -15,7 +15,7 @@ import type { NodeId, Term } from './types.js';
  * higher term: a vote that could be given twice in one term would elect two leaders (CCF#8094).
  */
 export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | undefined): Follower {
-  assert(term >= state.currentTerm, `term ${term} is below currentTerm ${state.currentTerm}`);
+  assert(term >= state.currentTerm, () => `term ${term} is below currentTerm ${state.currentTerm}`);
   const { role } = state;
   // Hearing of a higher term alone does not put off this member's own election: whoever has that term may be
   // unable to win one.
@@ -103,6 +103,18 @@ export function becomeLeader(state: RaftState): Leader {
   };
   state.role = leader;
   return leader;
+}
+
+/**
+ * Of a member that has just started, and has no leader to be patient with. Timing only: where there is one,
+ * the pre-vote is refused and changes nothing (§9.6). Not where leaders have leases: there all refuse it for
+ * one election timeout after their start.
+ */
+export function firstElectionDeadlineMs(state: RaftState): number {
+  const { startElectionMsMin, electionTimeoutMsMin } = state.config;
+  const deadlineMs = newElectionDeadlineMs(state);
+  if (state.leaderLease || startElectionMsMin >= electionTimeoutMsMin) return deadlineMs;
+  return state.now + Math.ceil(((deadlineMs - state.now) * startElectionMsMin) / electionTimeoutMsMin);
 }
 
 /** The member that leads currentTerm as far as this one knows. */

@@ -16,7 +16,7 @@ export function truncatePrefix(state: RaftState, index: LogIndex): void {
   const { log, apply, role } = state;
   assert(
     index <= apply.appliedIndex,
-    `cannot truncate the log through ${index}: applied is ${apply.appliedIndex}`,
+    () => `cannot truncate the log through ${index}: applied is ${apply.appliedIndex}`,
   );
   log.truncatePrefix(index);
   if (role.name !== 'leader') return;

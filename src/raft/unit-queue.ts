@@ -79,14 +79,14 @@ export class UnitQueue {
    * when the completion was known already. Throws `AssertionError` for a completion of a unit that never was.
    */
   complete(persisted: Persist, nowMs: number): LogIndex {
-    assert(persisted.sequence <= this.lastSequence, `unit ${persisted.sequence} was never put out`);
+    assert(persisted.sequence <= this.lastSequence, () => `unit ${persisted.sequence} was never put out`);
     if (this.isPending(persisted)) this.slowestSync.note(nowMs, nowMs - this.underWaySinceMs);
     let coveredIndex = 0;
     for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
       if (first.sequence > persisted.sequence) break;
       if (first.sequence === persisted.sequence) {
-        assert(first.term === persisted.term, `unit ${first.sequence} came back with another term`);
-        assert(first.index === persisted.index, `unit ${first.sequence} came back with another index`);
+        assert(first.term === persisted.term, () => `unit ${first.sequence} came back with another term`);
+        assert(first.index === persisted.index, () => `unit ${first.sequence} came back with another index`);
       }
       this.durable = first.term;
       this.freeMs = nowMs;

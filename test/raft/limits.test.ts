@@ -92,6 +92,21 @@ describe('limits', () => {
     expect(fromDisk).toBeGreaterThan(10);
   });
 
+  it('entries that nobody needs any more, far below that', () => {
+    const mebibyte = 1_048_576;
+    const cluster = led({});
+    cluster.crash('n3');
+    for (let i = 0; i < 24; i++) {
+      proposeMany(cluster, 1, mebibyte / 8);
+      cluster.stabilize();
+    }
+    expect(cluster.raft('n1').cacheBytes).toBe(3 * mebibyte);
+    expect(cluster.raft('n2').cacheBytes).toBe(2 * mebibyte);
+    cluster.restart('n3');
+    cluster.pass(200);
+    expect(cluster.raft('n1').cacheBytes).toBe(2 * mebibyte);
+  });
+
   it('reads that wait, on the leader and on a follower', () => {
     const cluster = led({ readsMax: 2 });
     cluster.passes = () => false;

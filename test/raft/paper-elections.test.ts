@@ -193,6 +193,23 @@ describe('elections', () => {
     expect(deadlines.size).toBeGreaterThan(30);
   });
 
+  it('§9.6: members that have just started elect soon, and one that starts later disturbs nobody', () => {
+    const cluster = new VirtualCluster({ voters: three, config: { startElectionMsMin: 10 } });
+    cluster.pass(100);
+    const { leaderId, currentTerm } = cluster.raft('n1');
+    expect(leaderId).toBeDefined();
+    const follower = leaderId === 'n1' ? 'n2' : 'n1';
+    cluster.crash(follower);
+    cluster.restart(follower);
+    expect(cluster.raft(follower).deadlineMs - cluster.now).toBeLessThanOrEqual(20);
+    expect(cluster.timeout(follower).messages.map(({ kind }) => kind)).toEqual(['preVote', 'preVote']);
+    expect(cluster.raft(follower).deadlineMs - cluster.now).toBeGreaterThanOrEqual(300);
+    cluster.pass(1_000);
+    for (const node of three) {
+      expect([cluster.raft(node).leaderId, cluster.raft(node).currentTerm]).toEqual([leaderId, currentTerm]);
+    }
+  });
+
   it('§5.2: a candidate that hears the leader of its term follows it and keeps its vote', () => {
     const cluster = new VirtualCluster({ voters: three });
     cluster.timeout('n1');

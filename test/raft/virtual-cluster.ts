@@ -76,6 +76,7 @@ const testTiming = {
   heartbeatIntervalMs: 50,
   electionTimeoutMsMin: 300,
   electionTimeoutMsMax: 600,
+  startElectionMsMin: 300,
   diskHungMs: 300,
 };
 

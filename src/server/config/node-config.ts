@@ -105,7 +105,7 @@ const limitsSettings = {
 
 const storeSettings = {
   groupBytesMax: {
-    default: 16 * mebibyte,
+    default: 8 * mebibyte,
     min: 1,
     max: gibibyte,
     unit: 'bytes',
@@ -118,9 +118,8 @@ const storeSettings = {
     unit: 'ms',
     words: '… or this long after the first of it, whichever comes first',
   },
-  /** On V8's heap, which ends at 2 to 4 GiB where nothing else is asked for. */
   cacheBytesMax: {
-    default: 64 * mebibyte,
+    default: 48 * mebibyte,
     min: 1,
     max: gibibyte,
     unit: 'bytes',

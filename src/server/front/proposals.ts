@@ -2,6 +2,7 @@
 // their entry is applied. A write whose entry is lost to another leader is answered `NOT_LEADER`; the
 // client sends it again with the same session stamp, so it still happens once.
 
+import { AscendingMap } from '../../base/ascending-map.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import { clientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
@@ -41,7 +42,8 @@ export class Proposals {
   private readonly limits: ProposalLimits;
   private readonly principalLevel: number;
   private gathered: PendingWrite[] = [];
-  private readonly inFlight = new Map<LogIndex, InFlight>();
+  /** By the index of their entry. */
+  private readonly inFlight = new AscendingMap<InFlight>();
   /** Of all writes gathered or in flight: what the limits count. */
   private commands = 0;
   private bytes = 0;
@@ -157,7 +159,7 @@ export class Proposals {
   dropAll(answer: (write: PendingWrite, sent: boolean) => void): void {
     const gathered = this.gathered;
     this.gathered = [];
-    const batches = [...this.inFlight.values()].map((entry) => entry.batch);
+    const batches = this.inFlight.values().map((entry) => entry.batch);
     this.inFlight.clear();
     for (const write of gathered) {
       this.release(write);

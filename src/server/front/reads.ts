@@ -2,6 +2,7 @@
 // answered from the local state once that has been applied far enough. Nothing is answered from a state
 // older than its level allows.
 
+import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import type { Clock, Millis, TimerHandle, NodeTimers } from '../../base/env.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -43,6 +44,7 @@ interface Read {
 
 /** Reads that share one ReadIndex. */
 interface Round {
+  readonly requestId: number;
   reads: Read[];
   readonly startedMs: Millis;
 }
@@ -126,7 +128,7 @@ export class Reads {
   private gathered: Read[] = [];
   /** Of these a lease is enough. */
   private gatheredForLease: Read[] = [];
-  private readonly rounds = new Map<number, Round>();
+  private readonly rounds = new AscendingMap<Round>();
   private lastRequestId: number;
   /** Confirmed, but the state machine is not there yet. */
   private waitingForIndex: Behind[] = [];
@@ -217,7 +219,7 @@ export class Reads {
 
   private beginRound(reads: Read[], mayUseLease: boolean): void {
     const requestId = ++this.lastRequestId;
-    this.rounds.set(requestId, { reads, startedMs: this.options.clock.nowMs() });
+    this.rounds.set(requestId, { requestId, reads, startedMs: this.options.clock.nowMs() });
     this.options.requestReadIndex(requestId, mayUseLease);
     this.watchWaiting();
   }
@@ -293,9 +295,9 @@ export class Reads {
   }
 
   private refuseUnconfirmed(): void {
-    for (const [requestId, round] of this.rounds) {
+    for (const round of this.rounds.values()) {
       const isEmpty = this.refuseLate(round, () => 'no leader has confirmed the read to this node in time');
-      if (isEmpty) this.rounds.delete(requestId);
+      if (isEmpty) this.rounds.delete(round.requestId);
     }
   }
 

@@ -94,7 +94,10 @@ export class RaftLoop {
    */
   step(input: LoopInput): Output | undefined {
     if (this.halted) return undefined;
-    const output = this.raft.step({ ...input, now: this.clock.nowMs() } as Input);
+    // In place: to copy objects of so many shapes took as long as the core takes for a step.
+    const timed = input as LoopInput & { now: number };
+    timed.now = this.clock.nowMs();
+    const output = this.raft.step(timed);
     this.carryOut(output);
     return output;
   }
@@ -144,11 +147,7 @@ export class RaftLoop {
     this.unitsInFlight.push([...messagesAfterPersist]);
     this.wal.noteCommitIndex(this.raft.commitIndex);
     this.wal.append(
-      {
-        ...(output.hardState === undefined ? {} : { hardState: output.hardState }),
-        ...(output.truncateSuffix === undefined ? {} : { truncateSuffix: output.truncateSuffix }),
-        entries: output.entries,
-      },
+      output,
       () => {
         const messages = defined(this.unitsInFlight.shift(), 'unit of the log under way');
         if (this.halted) return;
@@ -157,7 +156,8 @@ export class RaftLoop {
         for (const message of messages) {
           if (message.term >= this.raft.currentTerm) this.peers.send(message);
         }
-        this.step({ kind: 'persisted', ...persist });
+        const { term, index, sequence } = persist;
+        this.step({ kind: 'persisted', term, index, sequence });
         if (this.unitsInFlight.length === 0) this.sink.logIdle();
       },
       () => this.step({ kind: 'unitHeldUp' }),

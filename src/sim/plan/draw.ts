@@ -10,7 +10,7 @@ import type { Knobs, MachinePlan, Plan } from './plan.js';
 import { withReadLevels } from './read-levels.js';
 import { shapedNodesMin, shapePlan } from './shapes.js';
 import { withStranger } from './strangers.js';
-import { drawTiming } from './timings.js';
+import { drawTiming, withEarlyElections } from './timings.js';
 import { withCertificates, withUsers } from './users.js';
 import { planClients, planOperations, withTransactions } from './workload.js';
 import type { Conditions } from '../world/network/ways.js';
@@ -42,7 +42,8 @@ export function planOf(seed: number, options: PlanOptions = {}): Plan {
   const leased = withLeaseholders(new Prng(seed ^ 0xdddddddd), watched);
   const read = withReadLevels(new Prng(seed ^ 0xdededede), leased, options.shape !== undefined);
   const named = withUsers(new Prng(seed ^ 0xadadadad), read);
-  return withCertificates(new Prng(seed ^ 0xcececece), named);
+  const certified = withCertificates(new Prng(seed ^ 0xcececece), named);
+  return withEarlyElections(new Prng(seed ^ 0xe0225132), certified);
 }
 
 /** Nothing was asked for: whatever there is may be drawn. */

@@ -152,6 +152,7 @@ const knobsFields: FieldChecks<Knobs> = {
   electionTimeoutMsMin: optional(positive),
   electionTimeoutMsMax: optional(positive),
   diskHungMs: optional(positive),
+  startElectionMsMin: optional(positive),
   snapshotLogEntriesMax: optional(positive),
   snapshotLogBytesMax: optional(positive),
   snapshotChunkBytes: optional(positive),

@@ -27,6 +27,8 @@ export interface Knobs {
   readonly electionTimeoutMsMin?: number;
   readonly electionTimeoutMsMax?: number;
   readonly diskHungMs?: number;
+  /** When absent, the first election timeout of a process is like all others. */
+  readonly startElectionMsMin?: number;
   /** The ordinary limits of the log and of a snapshot's chunks when absent. */
   readonly snapshotLogEntriesMax?: number;
   readonly snapshotLogBytesMax?: number;

@@ -117,6 +117,7 @@ const rareKnobs = [
   'electionTimeoutMsMin',
   'electionTimeoutMsMax',
   'diskHungMs',
+  'startElectionMsMin',
   'snapshotLogEntriesMax',
   'snapshotLogBytesMax',
   'snapshotChunkBytes',

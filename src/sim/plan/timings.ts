@@ -3,7 +3,8 @@
 // drawn far more often then.
 
 import type { Prng } from '../../base/prng.js';
-import type { Knobs } from './plan.js';
+import { defaultRaftConfig } from '../../raft/config.js';
+import type { Knobs, Plan } from './plan.js';
 
 export type Timing = Required<
   Pick<Knobs, 'heartbeatIntervalMs' | 'electionTimeoutMsMin' | 'electionTimeoutMsMax' | 'diskHungMs'>
@@ -35,6 +36,16 @@ export function drawTiming(random: Prng, isQuick: boolean): Partial<Timing> {
   if (lot < 0.7) return {};
   if (lot < 0.8) return timing(100, 300, 400);
   return isQuick && lot < 0.9 ? timing(20, 60, 120) : quickTiming;
+}
+
+/**
+ * In half of the runs a process asks for pre-votes soon after its start: by as much sooner as the default.
+ */
+export function withEarlyElections(random: Prng, plan: Plan): Plan {
+  if (random.chance(0.5)) return plan;
+  const { startElectionMsMin, electionTimeoutMsMin } = defaultRaftConfig;
+  const scale = (plan.knobs.electionTimeoutMsMin ?? electionTimeoutMsMin) / electionTimeoutMsMin;
+  return { ...plan, knobs: { ...plan.knobs, startElectionMsMin: Math.ceil(scale * startElectionMsMin) } };
 }
 
 /** A disk that takes as long as an election hangs: in the product it may take longer. */

@@ -72,7 +72,7 @@ export class Scheduler {
     run: () => void,
     payload?: Uint8Array,
   ): ScheduledEvent {
-    assert(delayUs >= 0, `event scheduled ${delayUs} µs in the past`);
+    assert(delayUs >= 0, () => `event scheduled ${delayUs} µs in the past`);
     const event: ScheduledEvent = {
       timeUs: this.nowUs + Math.floor(delayUs),
       sequence: this.nextSequence++,

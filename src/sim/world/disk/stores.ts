@@ -130,8 +130,8 @@ export class VirtualStores {
   ): void {
     this.onEffect();
     if (!process.effective) return;
-    assert(!this.open.has(name), `the store ${name} is open already`);
-    assert(!this.leaving.has(name), `the store ${name} is being removed`);
+    assert(!this.open.has(name), () => `the store ${name} is open already`);
+    assert(!this.leaving.has(name), () => `the store ${name} is being removed`);
     this.open.add(name);
     this.later(process, () => {
       if (this.damaged.has(name)) {
@@ -170,7 +170,7 @@ export class VirtualStores {
   private remove(process: VirtualProcess, name: string, done: Done): void {
     this.onEffect();
     if (!process.effective) return;
-    assert(!this.open.has(name), `the store ${name} is removed while it is open`);
+    assert(!this.open.has(name), () => `the store ${name} is removed while it is open`);
     this.leaving.add(name);
     this.later(process, () => {
       this.leaving.delete(name);

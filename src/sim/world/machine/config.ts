@@ -19,6 +19,7 @@ export function nodeConfigOf(knobs: Knobs, logEntriesMax = knobs.snapshotLogEntr
       heartbeatIntervalMs: knobs.heartbeatIntervalMs ?? raft.heartbeatIntervalMs,
       electionTimeoutMsMin: knobs.electionTimeoutMsMin ?? raft.electionTimeoutMsMin,
       electionTimeoutMsMax: knobs.electionTimeoutMsMax ?? raft.electionTimeoutMsMax,
+      startElectionMsMin: knobs.startElectionMsMin ?? nodeSettings.raft.startElectionMsMin.max,
       diskHungMs: knobs.diskHungMs ?? raft.diskHungMs,
       appendEntriesMax: knobs.appendEntriesMax,
       appendBytesMax: knobs.appendBytesMax,
