@@ -1,10 +1,13 @@
 // npm run bench:operations: what a large cluster notices when it is operated, on this machine.
 //
-//   npm run bench:operations -- [join] [replace] [backup] [--keys 1000000] [--writers 64] [--seconds 10]
+//   npm run bench:operations -- [join] [replace] [compact] [backup] [--keys 1000000] [--writers 64]
+//                               [--seconds 10]
 //
 // join: how long a new node takes to have everything, and what puts do meanwhile. replace: the longest
-// time without an acknowledged put while a follower and then the leader are replaced by new nodes. backup:
-// how long one takes and what it costs, and how long a cluster takes that begins again with it.
+// time without an acknowledged put while a follower and then the leader are replaced by new nodes. compact:
+// all keys are written again and history is compacted, until every node has four fifths of the old versions'
+// space back. backup: how long one takes and what it costs, and how long a cluster takes that begins again
+// with it.
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,6 +30,8 @@ const keyCount = Number(values.keys);
 const writerCount = Number(values.writers);
 const seconds = Number(values.seconds);
 const value = 'x'.repeat(256);
+/** What one takes in a store, with its key and what is known of it. */
+const versionBytes = value.length + 100;
 const mebibyte = 1_048_576;
 const keyOf = (number: number): string => `bench/${String(number % keyCount).padStart(9, '0')}`;
 
@@ -128,6 +133,26 @@ async function replaceTwo(bench: Bench): Promise<void> {
   await tell(bench, 'the leader is replaced', async () => replace(await currentLeader(client), 'm2'));
 }
 
+async function compactAll(bench: Bench): Promise<void> {
+  const { client } = bench;
+  await fill(client);
+  const storeBytes = async (): Promise<number> =>
+    Math.max(...(await client.status()).nodes.map(({ dbBytes }) => dbBytes ?? 0));
+  await tell(bench, 'superseded versions are removed', async () => {
+    const before = await storeBytes();
+    const { revision } = await client.put(keyOf(0), value);
+    await client.compact(revision);
+    const freedBytes = async (): Promise<number> => {
+      const written = (await client.put(keyOf(0), value)).revision - revision;
+      return before + written * versionBytes - (await storeBytes());
+    };
+    await until(async () => {
+      await aWhile(1_000);
+      return (await freedBytes()) >= 0.8 * keyCount * versionBytes;
+    }, 'the space of what was compacted');
+  });
+}
+
 async function backUp(bench: Bench): Promise<void> {
   const { cluster } = bench;
   const file = join(temporaryFolder(), 'bench.backup');
@@ -162,7 +187,7 @@ async function fill(client: KvorumClient): Promise<void> {
   console.log(`${keyCount} keys of ${value.length} bytes were written in ${secondsSince(startedMs)} s`);
 }
 
-const parts = { join: joinOne, replace: replaceTwo, backup: backUp } as const;
+const parts = { join: joinOne, replace: replaceTwo, compact: compactAll, backup: backUp } as const;
 const chosen = Object.entries(parts).filter(
   ([name]) => positionals.length === 0 || positionals.includes(name),
 );

@@ -1,14 +1,16 @@
 // npm run bench:peers: kvorum and another system in turn under the same loads on this machine, and how they
 // compare.
 //
-//   npm run bench:peers -- [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--out FOLDER]
+//   npm run bench:peers -- [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N] [--out
+// FOLDER]
 //
 // --beside: etcd (loaded by a program in Go), etcd3 (etcd through the npm client of that name), nats,
 // redis; the last three are asked from Node, as kvorum is. All processes of both systems run all the time,
 // and one system is loaded at a time: both members of a pair see the machine as it is at that moment. A
-// load first runs until its rate settles. --quick takes less than ten minutes. Writes etcd.json and
-// etcd.svg, named after the peer, to FOLDER. etcd needs what `test/bench/etcd/etcd.sh install` installs;
-// ETCD_BIN, NATS_BIN and REDIS_BIN name folders of programs that are not on PATH.
+// load first runs until its rate settles. --quick takes less than ten minutes; --keys-max leaves out loads of
+// more keys. Writes etcd.json and etcd.svg, named after the peer, to FOLDER. etcd needs what
+// `test/bench/etcd/etcd.sh install` installs; ETCD_BIN, NATS_BIN and REDIS_BIN name folders of programs that
+// are not on PATH.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,6 +32,7 @@ const { values } = parseArgs({
     quick: { type: 'boolean', default: false },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string' },
+    'keys-max': { type: 'string', default: '1000000' },
     out: { type: 'string', default: 'bench-peers' },
   },
 });
@@ -78,7 +81,7 @@ async function measure(system: System, workload: Workload, keys: number): Promis
 
 function chosenDataSets(): readonly DataSet[] {
   if (values.beside !== 'etcd') return plainDataSets;
-  return values.quick ? quickDataSets : dataSets;
+  return values.quick ? quickDataSets : dataSets.filter(({ keys }) => keys <= Number(values['keys-max']));
 }
 
 async function measureAll(kvorum: System, peer: System): Promise<Row[]> {

@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { runLoad, type LoadClient, type LoadResult, type Workload } from '../../src/cli/bench/load.js';
-import { ProcessorMeter, type NodeProcess } from '../../src/cli/bench/processes.js';
+import { ProcessorMeter, type NodeProcess, type ProcessorUse } from '../../src/cli/bench/processes.js';
 import { connectTo, onEnd, startCluster, temporaryFolder } from '../e2e/processes.js';
 
 export interface Figures extends Pick<
@@ -16,6 +16,9 @@ export interface Figures extends Pick<
   readonly processorMicroseconds: number;
 }
 
+/** One run. */
+export type Measured = Figures & ProcessorUse;
+
 /** When a run ends: after this many requests, or after this long. */
 export interface Limits {
   readonly operationsMax?: number;
@@ -24,7 +27,7 @@ export interface Limits {
 
 /** Clients that are connected and do the same again and again. */
 export interface Load {
-  run(limits: Limits): Promise<Figures>;
+  run(limits: Limits): Promise<Measured>;
   close(): void;
 }
 
@@ -54,7 +57,7 @@ export function loadedFromHere(
       const meter = new ProcessorMeter(processes);
       const options = { keys, operationsMax, durationMs: seconds * 1_000, timeoutMs };
       const result = await runLoad(connections, workload, options);
-      return { ...result, processorMicroseconds: meter.read(result.operations).processorMicroseconds };
+      return { ...result, ...meter.read(result.operations) };
     },
     close: () => undefined,
   });
@@ -62,14 +65,27 @@ export function loadedFromHere(
 
 const etcd = fileURLToPath(new URL('./etcd/etcd.sh', import.meta.url));
 
+export interface EtcdMembers {
+  readonly version: string;
+  readonly processes: readonly NodeProcess[];
+  /** Starts those again that have ended, by their places from 0; resolves with all processes. */
+  startAgain(places: readonly number[]): Promise<readonly NodeProcess[]>;
+}
+
 /** Members of etcd on this machine. Throws with what to install when it is missing. */
-export async function startEtcdMembers(): Promise<{ version: string; processes: readonly NodeProcess[] }> {
+export async function startEtcdMembers(): Promise<EtcdMembers> {
   const folder = temporaryFolder();
   const version = (await run(etcd, ['version'])).stdout.trim();
   onEnd(() => execFileSync(etcd, ['down', folder]));
-  const { stdout } = await run(etcd, ['up', folder]);
-  const processes = stdout.split('\n', 3).map((pid) => ({ id: `etcd ${pid}`, pid: Number(pid) }));
-  return { version, processes };
+  const start = async (...words: string[]): Promise<NodeProcess[]> => {
+    const { stdout } = await run(etcd, words);
+    return stdout.split('\n', 3).map((pid, at) => ({ id: `n${at + 1}`, pid: Number(pid) }));
+  };
+  return {
+    version,
+    processes: await start('up', folder),
+    startAgain: (places) => start('again', folder, ...places.map((at) => `${at + 1}`)),
+  };
 }
 
 export async function startEtcd(): Promise<System> {
@@ -78,7 +94,7 @@ export async function startEtcd(): Promise<System> {
 }
 
 /** The load generator is a process of its own: its processor time is added to that of the members. */
-function openEtcdLoad(processes: readonly NodeProcess[], workload: Workload, keys: number): Load {
+export function openEtcdLoad(processes: readonly NodeProcess[], workload: Workload, keys: number): Load {
   const child = spawn(etcd, ['load', ...etcdFlags(workload, keys)], { stdio: ['pipe', 'pipe', 'inherit'] });
   onEnd(() => child.kill());
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
@@ -92,9 +108,13 @@ function openEtcdLoad(processes: readonly NodeProcess[], workload: Workload, key
         loadProcessorMicroseconds: number;
       };
       const { operations } = figures;
-      const { processorMicroseconds } = meter.read(operations);
+      const { processorMicroseconds, processorMicrosecondsOf } = meter.read(operations);
       const ofLoad = operations === 0 ? 0 : loadProcessorMicroseconds / operations;
-      return { ...figures, processorMicroseconds: processorMicroseconds + ofLoad };
+      return {
+        ...figures,
+        processorMicroseconds: processorMicroseconds + ofLoad,
+        processorMicrosecondsOf: { ...processorMicrosecondsOf, load: ofLoad },
+      };
     },
     close: () => child.stdin.end(),
   };

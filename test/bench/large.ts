@@ -1,0 +1,194 @@
+// npm run bench:large: kvorum beside etcd with a million keys, on this machine.
+//
+//   npm run bench:large -- [--keys 1000000] [--rounds 3]
+//
+// How fast 1,000 clients load them, and the memory of the largest node right after that. Then, one system
+// after the other: puts to any of the keys; the time from the start of one killed node, and of all, to a
+// linearizable read there; and the time from the kill of the leader to the next acknowledged write.
+
+import { readFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import type { Workload } from '../../src/cli/bench/load.js';
+import { alignColumns } from '../../src/cli/terminal/output.js';
+import { connect } from '../../src/client/index.js';
+import { connectTo, currentLeader, endAll, startCluster } from '../e2e/processes.js';
+import { aWhile, until } from '../waiting.js';
+import { median } from './ratios.js';
+import { loadedFromHere, openEtcdLoad, startEtcdMembers, type Limits, type System } from './systems.js';
+
+const { values } = parseArgs({
+  options: { keys: { type: 'string', default: '1000000' }, rounds: { type: 'string', default: '3' } },
+});
+const keys = Number(values.keys);
+const all = [0, 1, 2];
+/** A try is given up after so long: what went to a leader that is dead may never be answered. */
+const tryMs = 250;
+
+/** Three nodes, known by their places. */
+interface Large extends Pick<System, 'name' | 'open'> {
+  pids(): readonly number[];
+  leader(): Promise<number>;
+  revision(): Promise<number>;
+  /** Resolves when they have ended. */
+  kill(places: readonly number[]): Promise<unknown>;
+  start(places: readonly number[]): unknown;
+  /** One try of a linearizable read that this node answers. */
+  read(place: number): Promise<unknown>;
+  /** One try; this node is alive. */
+  write(place: number): Promise<unknown>;
+}
+
+async function largeKvorum(): Promise<Large> {
+  const { cluster, client } = await startCluster();
+  const ids = cluster.nodes.map(({ id }) => id);
+  const connections = await Promise.all([1, 2, 3, 4].map(() => connectTo(cluster.endpoints)));
+  return {
+    name: 'kvorum',
+    open: loadedFromHere(connections, []),
+    pids: () => ids.map((id) => cluster.pid(id) ?? 0),
+    leader: async () => ids.indexOf(await currentLeader(client)),
+    revision: async () => (await client.getWithRevision('probe')).revision,
+    kill: (places) => Promise.all(places.map((at) => cluster.kill(ids[at] ?? ''))),
+    start: (places) => places.forEach((at) => cluster.start(ids[at] ?? '')),
+    async read(place) {
+      const endpoints = cluster.endpoints.slice(place, place + 1);
+      await using own = await connect({ endpoints, endpointsOnly: true, lazy: true });
+      await own.get('probe', { readFrom: 'nearest', timeoutMs: tryMs });
+    },
+    write: () => client.put('probe', '', { timeoutMs: tryMs }),
+  };
+}
+
+async function largeEtcd(): Promise<Large> {
+  const members = await startEtcdMembers();
+  let { processes } = members;
+  const pids = (): number[] => processes.map(({ pid }) => pid);
+  const status = (place: number): Promise<EtcdAnswer> =>
+    until(() => askEtcd(place, 'maintenance/status'), 'the status of etcd');
+  return {
+    name: `etcd ${members.version}`,
+    open: (workload) => openEtcdLoad([], workload, keys),
+    pids,
+    async leader() {
+      const answers = await Promise.all(all.map(status));
+      return answers.findIndex(({ header, leader }) => header.member_id === leader);
+    },
+    revision: async () => Number((await status(0)).header.revision),
+    kill(places) {
+      const killed = pids().filter((_, at) => places.includes(at));
+      for (const pid of killed) process.kill(pid, 'SIGKILL');
+      return until(() => killed.every(hasEnded), 'the end of etcd');
+    },
+    start: async (places) => (processes = await members.startAgain(places)),
+    read: (place) => askEtcd(place, 'kv/range', { key: btoa('probe') }),
+    write: (place) => askEtcd(place, 'kv/put', { key: btoa('probe') }),
+  };
+}
+
+interface EtcdAnswer {
+  readonly header: { readonly member_id: string; readonly revision: string };
+  readonly leader?: string;
+}
+
+async function askEtcd(place: number, call: string, request: object = {}): Promise<EtcdAnswer> {
+  const options = { method: 'POST', body: JSON.stringify(request), signal: AbortSignal.timeout(tryMs) };
+  const response = await fetch(`http://127.0.0.1:${place + 1}2379/v3/${call}`, options);
+  if (!response.ok) throw new Error(await response.text());
+  return (await response.json()) as EtcdAnswer;
+}
+
+/** Also one whose end nobody has asked for yet. */
+function hasEnded(pid: number): boolean {
+  try {
+    return /^State:\s+Z.*^Threads:\s+1$/ms.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
+  } catch {
+    return true;
+  }
+}
+
+function largestMegabytes(system: Large, field: 'RssAnon' | 'VmRSS'): number {
+  const line = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm');
+  const sizes = system.pids().map((pid) => line.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
+  return (Math.max(...sizes.map(Number)) * 1_024) / 1e6;
+}
+
+async function msUntil(attempt: () => Promise<unknown>): Promise<number> {
+  const startedMs = performance.now();
+  await until(() => attempt().then(() => true), 'an answer');
+  return performance.now() - startedMs;
+}
+
+/** Per second, of the last of the runs. */
+async function putRate(
+  system: Large,
+  shape: Pick<Workload, 'clients' | 'distribution'>,
+  ...runs: Limits[]
+): Promise<number> {
+  const load = system.open({ operation: 'put', valueBytes: 256, ...shape }, keys);
+  let rate = NaN;
+  for (const limits of runs) rate = (await load.run(limits)).operationsPerSecond;
+  load.close();
+  return rate;
+}
+
+async function loadAll(system: Large): Promise<Record<string, number>> {
+  const shape = { clients: 1_000, distribution: 'sequential' } as const;
+  // The program that loads etcd is built when it is first used.
+  await putRate(system, shape, { operationsMax: 1 });
+  const startedMs = performance.now();
+  const reachedMs = async (part: number): Promise<number> => {
+    while ((await system.revision()) < part * keys) await aWhile(100);
+    return performance.now();
+  };
+  const loading = putRate(system, shape, { operationsMax: keys });
+  const [firstEndMs, lastStartMs, rate] = [await reachedMs(0.1), await reachedMs(0.9), await loading];
+  return {
+    'loaded per second': rate,
+    'last tenth, % of the rate of the first':
+      (100 * (firstEndMs - startedMs)) / (performance.now() - lastStartMs),
+    'RssAnon, MB': largestMegabytes(system, 'RssAnon'),
+    'VmRSS, MB': largestMegabytes(system, 'VmRSS'),
+  };
+}
+
+async function oneRound(system: Large): Promise<Record<string, number>> {
+  const figures: Record<string, number> = {};
+  for (const clients of [1_000, 64]) {
+    const rate = await putRate(system, { clients, distribution: 'uniform' }, { seconds: 6 }, { seconds: 4 });
+    figures[`uniform puts per second, ${clients} clients`] = rate;
+  }
+  const leader = await system.leader();
+  const killing = system.kill([leader]);
+  figures['leader killed until a write, ms'] = await msUntil(() => system.write((leader + 1) % 3));
+  await killing;
+  await system.start([leader]);
+  figures['one node started until a read, ms'] = await msUntil(() => system.read(leader));
+  await system.kill(all);
+  await system.start(all);
+  figures['all started until a read, ms'] = await msUntil(() => system.read(leader));
+  for (const place of all) await msUntil(() => system.read(place));
+  return figures;
+}
+
+/** Medians, and the median of the ratios pair by pair. */
+function rowsOf(pairs: readonly (readonly Record<string, number>[])[]): string[][] {
+  return Object.keys(pairs[0]?.[0] ?? {}).map((name) => {
+    const [own = [], other = []] = [0, 1].map((side) => pairs.map((pair) => pair[side]?.[name] ?? NaN));
+    const ratio = median(own.map((figure, at) => figure / (other[at] ?? NaN)));
+    return [name, median(own).toFixed(0), median(other).toFixed(0), ratio.toFixed(2)];
+  });
+}
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+}
+try {
+  const [kvorum, etcd] = [await largeKvorum(), await largeEtcd()];
+  const loaded = [await loadAll(kvorum), await loadAll(etcd)];
+  const rounds: Record<string, number>[][] = [];
+  while (rounds.length < Number(values.rounds)) rounds.push([await oneRound(kvorum), await oneRound(etcd)]);
+  const head = [`${keys} keys`, kvorum.name, etcd.name, 'ratio'];
+  console.log(alignColumns([head, ...rowsOf([loaded]), ...rowsOf(rounds)], [1, 2, 3]).join('\n'));
+} finally {
+  await endAll();
+}
