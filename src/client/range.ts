@@ -3,7 +3,6 @@
 // No page is asked for before it is needed.
 
 import { KvorumError } from '../base/errors.js';
-import { wireLimits } from '../wire/limits.js';
 import type { RangeAnswer } from '../wire/clients/answers.js';
 import { isAborted, reasonOf } from './abort-signals.js';
 import { Entry } from './entry.js';
@@ -14,6 +13,12 @@ import type { EntryRange } from './kvorum.js';
 
 /** What is to be read; `limit` counts the entries of all pages. */
 export type RangeQuery = EngineRange;
+
+/**
+ * A node would give ten times as many, and hold them for so long that they end in V8's old generation: 80 MB
+ * of it for a long range. With the one more that it looks at, these are two of its slices.
+ */
+const pageRecordsMax = 999;
 
 export class PagedRange implements EntryRange {
   readonly #query: RangeQuery;
@@ -53,7 +58,7 @@ export class PagedRange implements EntryRange {
     for (;;) {
       const page = await this.#readPage({
         ...query,
-        limit: Math.min(query.limit, wireLimits.pageRecordsMax),
+        limit: Math.min(query.limit, pageRecordsMax),
       });
       // Later pages are of the same revision, but another iteration may have begun since.
       if (query === this.#query) this.#revision = page.revision;

@@ -135,7 +135,9 @@ export class Removal {
           isFull = here.revision > next.revision && countOf(slice) >= sliceRecords;
           if (isFull) return;
           next = here;
-          takeVersion(slice, { ...here, ...decodeVersion(value, undefined, here.revision, here.sub) });
+          const { revision, sub } = here;
+          const { deleted, previousRevision, previousSub } = decodeVersion(value, undefined, revision, sub);
+          takeVersion(slice, { revision, sub, deleted, previousRevision, previousSub });
         }
       });
       if (damage !== undefined) return done(damage);

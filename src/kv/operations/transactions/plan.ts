@@ -56,6 +56,8 @@ interface StampedWrite {
 
 /** Keys that may be looked up in the store in one turn: a few microseconds each. */
 const turnKeysMax = 200;
+/** Steps in one turn, also of those that look nothing up: under a microsecond each. */
+const turnStepsMax = 1_000;
 
 export class Plan implements Load {
   /** In the order of the steps. A key that is deleted may not exist, or be deleted twice. */
@@ -167,7 +169,7 @@ export class Plan implements Load {
         yield* this.reach(step);
       } else {
         yield* this.take(step);
-        this.steps++;
+        if (++this.steps % turnStepsMax === 0) yield 'turn';
       }
     }
   }
