@@ -148,6 +148,27 @@ export const memberMutants: readonly Mutant[] = [
     ],
   },
   {
+    id: 'MB14',
+    name: 'a token is used up by an entry of its own, after the one that lets its node in',
+    test: {
+      file: 'test/server/member-changes.test.ts',
+      name: 'is used up by the entry that lets its node in, whatever becomes of the leader then',
+    },
+    edits: [
+      {
+        file: nextMembers,
+        find: 'usedTokens: token === undefined ? usedTokens : [...usedTokens, { ...token, nodeId }],',
+        replace: 'usedTokens,',
+      },
+      // The same change once more finds the node among the members, and only notes its token.
+      {
+        file: 'server/members/member-changes.ts',
+        find: 'this.make(change, { caller, requestId, answer });',
+        replace: 'this.make(change, { caller, requestId, answer: () => (this.propose(change), answer()) });',
+      },
+    ],
+  },
+  {
     id: 'MB7',
     name: 'a newcomer votes before it has caught up',
     edits: [

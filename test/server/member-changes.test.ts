@@ -103,8 +103,12 @@ class World {
   }
 
   apply(): void {
-    this.raft.appliedIndex = this.raft.lastIndex;
+    this.applyUnnoticed();
     this.changes.check();
+  }
+
+  applyUnnoticed(): void {
+    this.raft.appliedIndex = this.raft.lastIndex;
   }
 
   get voters(): readonly string[] {
@@ -136,6 +140,10 @@ class World {
     }
     return { proposal: { accepted: true, term: 2, firstIndex: raft.lastIndex } };
   }
+}
+
+function moveOf(nodeId: string, address: string): MemberRequest {
+  return { kind: 'changeMember', change: 'move', nodeId, address, by: undefined, requestId: 1, timeoutMs: 1 };
 }
 
 /** As somebody makes it who has a token, and means no good. */
@@ -178,6 +186,52 @@ test('who recovers from damage is handed no leadership', () => {
   expect(world.answers).toMatchObject([{ kind: 'error', code: 'CONFLICT' }]);
 });
 
+test('software that is too old for the cluster is refused, and joins with the same token later', () => {
+  const world = new World();
+  const request = world.introduce('d', { formatLevelMax: 4 });
+  world.request(request);
+  const message = 'node d knows format levels up to 4, the cluster is at 5: upgrade its software first';
+  expect(world.answers).toMatchObject([{ kind: 'error', code: 'FORMAT', message }]);
+  expect(world.view.current.members).toHaveLength(3);
+  // Newer than the cluster is fine.
+  world.request(provedAnew(request, { formatLevelMax: 6 }));
+  world.apply();
+  expect(world.answers.at(-1)?.kind).toBe('joined');
+});
+
+test('of many changes at once one is made, and nothing of those that are refused', () => {
+  const world = new World();
+  for (let i = 0; i < 40; i++) world.request(world.introduce(`d${i}`));
+  expect(world.answers).toMatchObject(Array.from({ length: 39 }, () => ({ code: 'OVERLOADED' })));
+  world.apply();
+  expect(world.answers.slice(39)).toMatchObject([{ kind: 'joined' }]);
+  expect(world.view.current.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd0']);
+});
+
+test('a change that is refused because too many wait is not made', () => {
+  const world = new World();
+  for (let port = 1; port <= 17; port++) {
+    world.request(moveOf('b', `far:${port}`));
+    world.applyUnnoticed();
+  }
+  expect(world.answers).toMatchObject([{ kind: 'error', code: 'OVERLOADED' }]);
+  expect(world.view.addressOf('b')).toBe('far:16');
+});
+
+test('etcd#21736: a learner that moves stays a learner', () => {
+  const world = new World('ab');
+  world.request(world.introduce('d', { isLearner: true }));
+  world.apply();
+  world.request(moveOf('d', 'far:1'));
+  // Time enough for a newcomer to become the third that votes.
+  for (let i = 0; i < 20; i++) {
+    world.nowMs += 100;
+    world.apply();
+  }
+  expect(world.view.current.members.at(-1)).toMatchObject({ nodeId: 'd', address: 'far:1', role: 'learner' });
+  expect(world.voters).toEqual(['a', 'b']);
+});
+
 describe('an empty node of a restored cluster', () => {
   const node = { name: 'd', instanceId: 'd1'.repeat(16), address: 'd:1' };
 
@@ -206,6 +260,18 @@ describe('an empty node of a restored cluster', () => {
 });
 
 describe('a token', () => {
+  test('is used up by the entry that lets its node in, whatever becomes of the leader then', () => {
+    const world = new World();
+    const first = world.introduce('d');
+    world.request(first);
+    world.lead('b');
+    world.apply();
+    world.lead('a');
+    world.request(world.withTokenOf(first, 'e'));
+    world.apply();
+    expect(world.answers).toMatchObject([{ code: 'NOT_LEADER' }, { code: 'DENIED' }]);
+  });
+
   test('that another node used, or that is over, gives nothing to who knows the folder of a member', () => {
     const world = new World();
     const first = world.introduce('d', { isLearner: true });

@@ -167,11 +167,12 @@ export class MemberChanges {
 
   /** Throws when it cannot be; answers at once when it is so already. */
   private make(change: MemberChange, asked: Asked): void {
-    const index = this.propose(change) ?? this.context.raft.configurationIndex;
+    // First: what is refused must not be made all the same.
     if (this.pending.length >= pendingMax) {
       const fact = `${pendingMax} changes of the members wait already`;
       throw new KvorumError('OVERLOADED', `${fact}: try again later`);
     }
+    const index = this.propose(change) ?? this.context.raft.configurationIndex;
     this.pending.push({ ...asked, index });
     this.check();
   }
