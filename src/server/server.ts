@@ -82,6 +82,11 @@ export interface RunningServer {
   /** The node as it sees itself now. */
   status(): NodeStatus;
   /**
+   * Bytes of snapshots that it has received, for the progress of `kvorum start`.
+   * @internal
+   */
+  snapshotBytes(): number;
+  /**
    * Takes the addresses of members from a cluster file that is read again; the rest of it waits for the next
    * start, which an event says. Never throws: a file that cannot be taken changes nothing, which an event
    * says too. Certificates are read again as well.
@@ -200,6 +205,7 @@ async function startInFolder(
       await stopped;
     },
     status: () => node.status(),
+    snapshotBytes: () => node.snapshotFigures.bytesReceived,
     reload: (read) => {
       entrance.certificates?.read();
       const cluster = reload({ ...options, listen }, node, read, report);

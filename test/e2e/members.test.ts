@@ -4,9 +4,19 @@
 import { writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';
+import { authorityOf, issued } from '../certificates/helpers.js';
+import { TinyServer } from '../client/tiny-server.js';
 import { aWhile, until } from '../waiting.js';
 import { ChangingCluster, untilVoters } from './changing-cluster.js';
-import { agreedStatus, connectTo, endAll, runCommand, untilGone } from './processes.js';
+import {
+  agreedStatus,
+  connectTo,
+  endAll,
+  onEnd,
+  runCommand,
+  temporaryFolder,
+  untilGone,
+} from './processes.js';
 
 afterEach(endAll);
 
@@ -139,6 +149,31 @@ test('a cluster grows, every node is replaced, a minority is lost, one moves, an
   await untilGone(cluster.pids);
 });
 
+/** A node has all its certificates from one authority, and asks a cluster that has another one. */
+async function expectOtherAuthorityRefused(cluster: ChangingCluster, address: string): Promise<void> {
+  const server = await new TinyServer(0, { ...issued(authorityOf(), 'node/n1'), requestCert: true }).start();
+  onEnd(() => server.stop());
+  const [authority, folder] = [authorityOf(), temporaryFolder()];
+  const [node, user] = [issued(authority, 'node/n4'), issued(authority, 'user/admin')];
+  const file = JSON.stringify({ name: 'shop', tls: { folder }, members: [{ id: 'n4', address }] });
+  const files = { 'ca.crt': node.ca, 'node-n4.crt': node.cert, 'node-n4.key': node.key, 'n4.json': file };
+  for (const [name, text] of Object.entries(files)) writeFileSync(`${folder}/${name}`, text, { mode: 0o600 });
+  const flags = cluster.joinFlags('n4', address, [
+    '--join',
+    server.endpoint,
+    '--cluster',
+    `${folder}/n4.json`,
+  ]);
+  const environment = { KVORUM_CA: user.ca, KVORUM_CERT: user.cert, KVORUM_CERT_KEY: user.key };
+  const { code, stderr } = await runCommand(['start', '--data-dir', `${folder}/n4`, ...flags], {
+    environment,
+  });
+  expect(code, stderr).not.toBe(0);
+  expect(stderr).toMatch(
+    /its authority is not trusted here; the certificate is that of .*node n1, issued by/,
+  );
+}
+
 test('what cannot be is refused with words that say what to do, and disturbs nothing', async () => {
   const cluster = await ChangingCluster.begin(8);
   const other = await ChangingCluster.begin(1);
@@ -146,7 +181,8 @@ test('what cannot be is refused with words that say what to do, and disturbs not
   const [taken, isFree, nobody] = [cluster.endpoints[0] ?? '', cluster.newAddress(), cluster.newAddress()];
   const used = cluster.token();
   await cluster.join('n2', ['--token', used]);
-  await cluster.join('n3');
+  const { command } = await cluster.join('n3');
+  await until(() => command.stderr().includes('caught up with the cluster at entry'), 'n3 to say so');
   await untilVoters(client, ['n1', 'n2', 'n3']);
 
   const refused = async (
@@ -172,9 +208,10 @@ test('what cannot be is refused with words that say what to do, and disturbs not
     ['torn', 'copy all of what', join('n4', isFree, ['--token', used.slice(0, -1)])],
     ['whom', 'there is no member n9', join('n4', isFree, ['--replace', 'n9'])],
   ];
-  await Promise.all(
-    cases.map(async ([folder, words, flags]) => expect(await refused(folder, flags)).toContain(words)),
-  );
+  await Promise.all([
+    ...cases.map(async ([folder, words, flags]) => expect(await refused(folder, flags)).toContain(words)),
+    expectOtherAuthorityRefused(cluster, isFree),
+  ]);
   // It would be a member that nobody can talk to.
   const plain = await refused('plain', join('n4', isFree), { KVORUM_CA: 'ca.crt' });
   expect(plain).toContain('give it a cluster file with `name` and `tls`');

@@ -2,8 +2,11 @@
 // what the flags add. A node that has joined needs nothing but its folder.
 
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { KvorumClient } from '../../client/index.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
-import type { ServerOptions } from '../../server/server.js';
+import type { RunningServer, ServerOptions } from '../../server/server.js';
+import { showCatchUp, type CatchUpLook } from '../terminal/catch-up.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { withClient, type ClientFlags } from '../terminal/options.js';
 import { say } from '../terminal/output.js';
@@ -73,6 +76,31 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
   };
 }
 
+/**
+ * With `--join`: says how far the node is until it has caught up, also when an earlier start has joined.
+ * Never rejects.
+ */
+export async function followJoin(
+  flags: JoinFlags,
+  server: RunningServer,
+  signal: AbortSignal,
+): Promise<void> {
+  if (flags.join === undefined) return;
+  const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
+  const look = async ({ members }: KvorumClient): Promise<CatchUpLook | undefined> => {
+    const all = await members.list({ timeoutMs: joinTimeoutMs, signal });
+    const { nodeId, commitIndex, appliedIndex } = server.status();
+    const own = all.find(({ id }) => id === nodeId);
+    return own && { ...own, commitIndex, appliedIndex, snapshotBytes: server.snapshotBytes() };
+  };
+  const show = (client: KvorumClient): Promise<void> => showCatchUp({ look: () => look(client), wait, say });
+  try {
+    await withClient(await clientOf(flags.join), show, { signal });
+  } catch {
+    // The node needs none of this: who answered at `--join` may be gone for long, and the log tells the rest.
+  }
+}
+
 function checkJoinFlags({ join, token, replace, learner }: JoinFlags): void {
   if (join !== undefined && token === undefined) {
     const where = 'made where a member runs, with `kvorum member token --data-dir <its folder>`';
@@ -113,9 +141,8 @@ async function joinOptions(
   signal: AbortSignal,
 ): Promise<ServerOptions['join']> {
   const { readToken } = await import('../../server/members/token.js');
-  const { parseEndpoints } = await import('../terminal/endpoints.js');
   const isLearner = flags.learner ?? false;
-  const client = { endpoints: parseEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
+  const client = await clientOf(endpoint);
   return {
     token: readToken(flags.token ?? ''),
     isLearner,
@@ -127,6 +154,11 @@ async function joinOptions(
       }),
     joined: (id) => sayJoined(id, isLearner),
   };
+}
+
+async function clientOf(endpoint: string): Promise<ClientFlags> {
+  const { parseEndpoints } = await import('../terminal/endpoints.js');
+  return { endpoints: parseEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
 }
 
 /** What the commands of clients take from the environment. */

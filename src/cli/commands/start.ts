@@ -8,7 +8,7 @@ import { openFilesOfProcess, whyNotLoadable } from '../../server/space/open-file
 import { visible } from '../terminal/escapes.js';
 import { exitCodeOf, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { endProcess, say } from '../terminal/output.js';
-import { placeOf, type PlaceFlags } from './start-place.js';
+import { followJoin, placeOf, type PlaceFlags } from './start-place.js';
 
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 
@@ -140,6 +140,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const where = listen === address ? address : `${listen}, known as ${address}`;
   const words = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
   process.stdout.write(`${visible(words)}\n`);
+  void followJoin(flags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;
   if (fatal !== undefined) say(`kvorum ${name} stopped: ${fatal.message}`);

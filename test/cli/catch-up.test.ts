@@ -1,0 +1,34 @@
+// What `kvorum start --join` says while its node catches up.
+
+import { expect, test } from 'vitest';
+import { showCatchUp, type CatchUpLook } from '../../src/cli/terminal/catch-up.js';
+
+const empty = { entriesBehind: 900, trouble: '', commitIndex: 0, appliedIndex: 0, snapshotBytes: 0 };
+
+async function linesOf(lookAt: (ms: number) => CatchUpLook | undefined): Promise<string[]> {
+  const lines: string[] = [];
+  let nowMs = 0;
+  await showCatchUp({
+    look: () => Promise.resolve(nowMs < 60_000 ? lookAt(nowMs) : expect.fail('it comes to an end')),
+    wait: (ms) => Promise.resolve(void (nowMs += ms)),
+    say: (line) => lines.push(line),
+  });
+  return lines;
+}
+
+test('a line every five seconds, until it keeps up with writes that go on', async () => {
+  const lines = await linesOf((ms) => {
+    if (ms < 7_000) return { ...empty, trouble: 'gets a snapshot', snapshotBytes: ms / 10 };
+    return { ...empty, entriesBehind: 20, commitIndex: ms, appliedIndex: ms - 5 };
+  });
+  expect(lines).toEqual([
+    'catching up: entry 0 of 900, 50 B of a snapshot received (the leader says: gets a snapshot)',
+    'catching up: entry 0 of 900, 550 B of a snapshot received (the leader says: gets a snapshot)',
+    'caught up with the cluster at entry 6995',
+  ]);
+});
+
+test('who is stuck is told why, until it is removed', async () => {
+  const lines = await linesOf((ms) => (ms < 3_000 ? { ...empty, trouble: 'not heard from' } : undefined));
+  expect(lines).toEqual(['catching up: entry 0 of 900 (the leader says: not heard from)']);
+});
