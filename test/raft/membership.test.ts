@@ -1,27 +1,8 @@
 // The rules about changes of the members, one test each, with the section in the name.
 
 import { describe, expect, it } from 'vitest';
-import type { Configuration, NodeId } from '../../src/raft/types.js';
+import { cut, joint, led, three } from './changes.js';
 import { VirtualCluster } from './virtual-cluster.js';
-
-const three = ['n1', 'n2', 'n3'];
-
-function led(voters: readonly NodeId[] = three): VirtualCluster {
-  const cluster = new VirtualCluster({ voters });
-  cluster.elect('n1');
-  cluster.pass(100);
-  expect(cluster.raft('n1').role).toBe('leader');
-  return cluster;
-}
-
-function joint(outgoingVoters: readonly NodeId[], voters: readonly NodeId[]): Configuration {
-  return { voters, outgoingVoters, learners: [] };
-}
-
-/** Messages between these nodes are lost, both ways. */
-function cut(cluster: VirtualCluster, ...nodes: readonly NodeId[]): void {
-  cluster.passes = ({ from, to }) => nodes.includes(from) === nodes.includes(to);
-}
 
 describe('learners', () => {
   it('§4.2.1: one that comes gets the log, and nothing waits for it', () => {
@@ -78,6 +59,7 @@ describe('voters', () => {
     expect(cluster.leader?.currentTerm).toBe(term);
   });
 
+  // Who retires too early leaves no majority: CCF#5973, openraft#2091.
   it('§4.2.2: who is outside the newest configuration leads, where nobody else can commit it', () => {
     const cluster = led(['n1', 'n2', 'n3']);
     for (const nodeId of ['n4', 'n5']) cluster.start(nodeId);
@@ -117,6 +99,7 @@ describe('a change', () => {
     expect(early.proposal).toEqual({ accepted: false, reason: 'changing' });
   });
 
+  // As cowsql's RollbackConfiguration tests have it.
   it('is undone when its entry is removed', () => {
     const cluster = led();
     cut(cluster, 'n1');

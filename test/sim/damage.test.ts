@@ -183,6 +183,7 @@ describe('a member', () => {
     expect(coverage['damage: storeValue']).toBe(2);
   });
 
+  // This and the next: an empty or an old folder under the id of a member (etcd#13509, etcd#10817).
   it('whose disk was wiped stops for good, and the others go on', () => {
     const core = { nodes: [0, 2], others: [{ node: 1, state: 'sick' }] } as const;
     const { violations, coverage } = runDamaged(['wipe'], { core });

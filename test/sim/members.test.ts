@@ -53,6 +53,7 @@ describe('a node that joins', () => {
     expect(coverage).toMatchObject({ 'node joined': 1 });
   });
 
+  // An address says nothing of who is there (jgroups-raft#24).
   it('finds a member where one that formed the cluster was', () => {
     const { violations, coverage } = run(1, [
       ...[join(2_000, 1, 's1'), change(2_600, 'promote', 1), change(3_200, 'remove', 0)],
@@ -77,6 +78,7 @@ it('a member that was damaged waits for nobody who is removed meanwhile', () => 
   expect(coverage).toMatchObject({ 'member votes again': 1 });
 });
 
+// A member is the same one at another address (jgroups-raft#24).
 it('a node that is behind learns where a leader is that has moved twice meanwhile', () => {
   const moves = [2_155, 2_195].map((atMs) => change(atMs, 'move', 0));
   const operations = Array.from({ length: 12 }, (_, i): PlannedOperation => {

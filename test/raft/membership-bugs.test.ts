@@ -1,0 +1,191 @@
+// What went wrong with changes of the members in other systems, each as the story that was published. The
+// cluster checks after every step that a term has one leader and that nothing committed is lost. Stories that
+// need whole nodes are in test/sim/membership-bugs.test.ts.
+
+import { describe, expect, it } from 'vitest';
+import type { NodeId } from '../../src/raft/types.js';
+import { cut, joint, led, three } from './changes.js';
+import type { VirtualCluster } from './virtual-cluster.js';
+
+const four = [...three, 'n4'];
+const five = [...four, 'n5'];
+
+/** All of them end and start again: they know no leader, and nothing is on its way. */
+function restart(cluster: VirtualCluster, nodes: readonly NodeId[]): void {
+  cluster.network = [];
+  for (const nodeId of nodes) {
+    cluster.crash(nodeId);
+    cluster.restart(nodeId);
+  }
+}
+
+/** With all ways open, one of `voters` comes to lead, and what it is given reaches them all. */
+function expectAgreement(cluster: VirtualCluster, voters: readonly NodeId[]): void {
+  cluster.passes = () => true;
+  cluster.pass(5_000);
+  const leader = cluster.leader ?? expect.fail('somebody leads');
+  expect(voters).toContain(leader.nodeId);
+  cluster.propose(leader.nodeId, 'last');
+  cluster.pass(200);
+  for (const { nodeId, configuration, appliedIndex } of cluster.running) {
+    if (!voters.includes(nodeId)) continue;
+    expect([configuration, appliedIndex], nodeId).toEqual([{ voters, learners: [] }, leader.lastIndex]);
+  }
+}
+
+// Two leaders each change four voters by one, and the majorities of the two results have nobody in common.
+describe.each([
+  { story: 'one comes, one goes', first: five, second: ['n2', 'n3', 'n4'], withSecond: ['n2', 'n3'] },
+  { story: 'two come', first: five, second: [...four, 'n6'], withSecond: ['n2', 'n3', 'n6'] },
+  { story: 'two go', first: ['n1', 'n3', 'n4'], second: ['n2', 'n3', 'n4'], withSecond: ['n2', 'n3'] },
+])('raft-dev, July 2015: $story', ({ first, second, withSecond }) => {
+  it.each([
+    { how: 'in one step, as published', to: (voters: NodeId[]) => ({ voters, learners: [] }) },
+    { how: 'over a joint configuration', to: (voters: NodeId[]) => joint(four, voters) },
+  ])('$how', ({ to }) => {
+    const cluster = led(four);
+    for (const nodeId of ['n5', 'n6']) cluster.start(nodeId);
+    const { commitIndex } = cluster.raft('n1');
+    // No other one of the four hears of the first change.
+    cut(cluster, 'n1', 'n5');
+    expect(cluster.change('n1', to(first)).proposal).toMatchObject({ accepted: true });
+    cluster.stabilize();
+    cluster.crash('n1');
+    // n4 votes for the second leader, and gets no entry of it.
+    restart(cluster, ['n2', 'n3', 'n4']);
+    cluster.passes = (message) => message.kind !== 'appendEntries' || withSecond.includes(message.to);
+    expect(cluster.elect('n2').role).toBe('leader');
+    const { proposal } = cluster.change('n2', to(second));
+    cluster.stabilize();
+    const committed = cluster.raft('n2').commitIndex;
+    // The first one is back among those who have nothing of the second, and overwrites it if it is elected.
+    cut(cluster, ...withSecond);
+    cluster.restart('n1');
+    cluster.pass(5_000);
+    cluster.passes = () => true;
+    cluster.pass(5_000);
+    expect([proposal, committed]).toEqual([{ accepted: false, reason: 'changing' }, commitIndex]);
+    const voters = cluster.leader?.configuration.voters ?? [];
+    expect([four, first]).toContainEqual(voters);
+    expectAgreement(cluster, voters);
+  });
+});
+
+describe('an election', () => {
+  it('openraft#1796: ends where some have the longer log, with a change, and some the higher term', () => {
+    const six = [...five, 'n6'];
+    const cluster = led(six);
+    const { currentTerm, lastIndex } = cluster.raft('n1');
+    // The change is on its way to n2 and n3 while they grant pre-votes to n4, whose elections fail.
+    cluster.change('n1', joint(six, five));
+    cluster.persist('n1');
+    const late = cluster.network.filter(({ to }) => three.includes(to));
+    restart(cluster, six);
+    cluster.passes = ({ kind, to }) => kind !== 'requestVote' || !three.includes(to);
+    for (let i = 0; i < 3; i++) cluster.elect('n4');
+    cluster.network.push(...late);
+    cluster.stabilize();
+    expect(cluster.running.map((raft) => [raft.currentTerm, raft.lastIndex])).toEqual([
+      ...three.map(() => [currentTerm, lastIndex + 1]),
+      ...three.map(() => [currentTerm + 3, lastIndex]),
+    ]);
+    restart(cluster, six);
+    expectAgreement(cluster, five);
+  });
+
+  it.each([
+    { lacks: 'old', side: ['n1', 'n4', 'n5'] },
+    { lacks: 'new', side: three },
+  ])('CCF#4018: is not won by most of all voters without most of the $lacks ones', ({ side }) => {
+    const cluster = led();
+    for (const nodeId of ['n4', 'n5']) cluster.start(nodeId);
+    cut(cluster, ...side);
+    cluster.change('n1', joint(three, ['n1', 'n4', 'n5']));
+    cluster.pass(100);
+    restart(cluster, five);
+    // Pre-votes reach everybody, so that the votes are what decides.
+    cluster.passes = ({ kind, to }) => kind !== 'requestVote' || side.includes(to);
+    expect(cluster.elect('n1').role).toBe('candidate');
+    for (const nodeId of side) expect(cluster.raft(nodeId).votedFor).toBe('n1');
+    cluster.passes = () => true;
+    expect(cluster.elect('n1').role).toBe('leader');
+  });
+
+  it('etcd#7625: goes by the newest configuration in the log, applied or not', () => {
+    const cluster = led();
+    for (const nodeId of ['n4', 'n5']) cluster.start(nodeId);
+    const { appliedIndex } = cluster.raft('n2');
+    // n2 gets the joint entry and nothing after it, n3 nothing at all.
+    cluster.change('n1', joint(three, ['n1', 'n4', 'n5']));
+    cluster.network = cluster.network.filter(({ to }) => to !== 'n3');
+    cluster.passes = ({ to }) => to !== 'n2' && to !== 'n3';
+    cluster.pass(100);
+    expect(cluster.raft('n2')).toMatchObject({ appliedIndex, lastIndex: appliedIndex + 1 });
+    expect(cluster.raft('n1').commitIndex).toBe(appliedIndex + 2);
+    // By what they have applied, these two are a majority.
+    cut(cluster, 'n2', 'n3');
+    cluster.pass(5_000);
+    expect(cluster.running.filter(({ role }) => role === 'leader')).toHaveLength(1);
+    expectAgreement(cluster, ['n1', 'n4', 'n5']);
+  });
+
+  it('etcd#10998: gets the vote of a learner that has not heard that it votes', () => {
+    const cluster = led(['n1', 'n2']);
+    cluster.start('n3');
+    cluster.change('n1', { voters: ['n1', 'n2'], learners: ['n3'] });
+    cluster.pass(100);
+    cut(cluster, 'n3');
+    cluster.change('n1', joint(['n1', 'n2'], three));
+    cluster.pass(100);
+    cluster.crash('n1');
+    expect(cluster.raft('n3').configuration.learners).toEqual(['n3']);
+    expectAgreement(cluster, three);
+  });
+
+  it('hashicorp/raft#476, #477: is neither begun by a learner nor won with learners', () => {
+    const cluster = led();
+    const learners = ['n4', 'n5'];
+    for (const nodeId of learners) cluster.start(nodeId);
+    cluster.change('n1', { voters: three, learners });
+    cluster.pass(200);
+    const { currentTerm } = cluster.raft('n1');
+    for (const nodeId of ['n1', 'n2']) cluster.crash(nodeId);
+    cluster.pass(5_000);
+    expect(cluster.running.map((raft) => [raft.role, raft.currentTerm])).toEqual(
+      ['precandidate', 'follower', 'follower'].map((role) => [role, currentTerm]),
+    );
+  });
+});
+
+describe('who is removed', () => {
+  it('logcabin#56, hashicorp/raft#524: while it is cut off disturbs nobody when it is back', () => {
+    const cluster = led();
+    const { currentTerm } = cluster.raft('n1');
+    cut(cluster, 'n3');
+    cluster.change('n1', joint(three, ['n1', 'n2']));
+    // So long that the leader has given up telling it.
+    cluster.pass(11_000);
+    let asked = 0;
+    cluster.onStep = (_, input) => {
+      if (input.kind === 'message' && input.message.from === 'n3') asked++;
+    };
+    expectAgreement(cluster, ['n1', 'n2']);
+    expect(asked).toBeGreaterThan(10);
+    expect(cluster.raft('n1')).toMatchObject({ role: 'leader', currentTerm });
+  });
+
+  it("etcd's confchange_v1_remove_leader: while it leads does not count, and drops nothing silently", () => {
+    const cluster = led();
+    const jointIndex = cluster.raft('n1').lastIndex + 1;
+    cluster.change('n1', joint(three, ['n2', 'n3']));
+    cluster.passes = ({ to }) => to !== 'n3';
+    cluster.pass(100);
+    expect(cluster.raft('n2').lastIndex).toBe(jointIndex + 1);
+    expect(cluster.raft('n1').commitIndex).toBe(jointIndex);
+    cluster.passes = ({ kind }) => kind !== 'timeoutNow';
+    cluster.pass(200);
+    expect(cluster.raft('n1')).toMatchObject({ role: 'leader', commitIndex: jointIndex + 1 });
+    expect(cluster.propose('n1', 'a').proposal).toMatchObject({ accepted: false });
+    expectAgreement(cluster, ['n2', 'n3']);
+  });
+});
