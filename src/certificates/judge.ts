@@ -33,13 +33,16 @@ export function judge(leaf: X509Certificate, rules: IdentityRules): Identity {
   const deny = (what: string): KvorumError => refusalOf(leaf, `${what} is denied`, 'DENIED');
   let length = 0;
   for (let one: X509Certificate | undefined = leaf; one !== undefined; one = one.issuerCertificate) {
-    if (++length > chainLengthMax) throw refuse(`its chain is longer than ${chainLengthMax}`);
+    // The root need not have been sent, and counts all the same.
+    const isTooLong = ++length > chainLengthMax || (length === chainLengthMax && !one.checkIssued(one));
+    if (isTooLong) throw refuse(`its chain is longer than ${chainLengthMax}`);
     const key = publicKeyOf(one);
     if (key === undefined) throw refuse('its key cannot be read');
     const fault = weaknessOf(key);
     if (fault !== undefined) throw refuse(fault);
     if (rules.denied.has(fingerprintOf(one))) throw deny('its fingerprint');
-    if (rules.denied.has(keyFingerprintOf(key))) throw deny('its key');
+    // To write a key out takes OpenSSL longer than to check a signature.
+    if (rules.denied.size > 0 && rules.denied.has(keyFingerprintOf(key))) throw deny('its key');
     if (one.issuerCertificate === one) break;
   }
   if (leaf.ca) throw refuse('it is that of an authority');

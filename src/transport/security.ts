@@ -5,7 +5,7 @@
 
 import { constants, type X509Certificate } from 'node:crypto';
 import type { ServerOptions } from 'node:https';
-import { connect, type TLSSocket } from 'node:tls';
+import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import type { Identity, NodeId } from '../base/env.js';
 import type { Credentials } from '../certificates/credentials.js';
 import { isNameOf, uriOf } from '../certificates/identity.js';
@@ -34,6 +34,8 @@ const notTrusted = 'its authority is not trusted any more';
 export class Security {
   private policy: TlsPolicy;
   private readonly certificates = new WeakMap<TLSSocket, X509Certificate>();
+  /** To make one takes as long as a handshake, and a member that is down is dialed again and again. */
+  private dialing: SecureContext | undefined;
 
   constructor(policy: TlsPolicy) {
     this.policy = policy;
@@ -43,6 +45,7 @@ export class Security {
   replace(policy: TlsPolicy): boolean {
     const isSame = policy.credentials === this.policy.credentials;
     this.policy = policy;
+    this.dialing = undefined;
     return isSame;
   }
 
@@ -77,11 +80,11 @@ export class Security {
 
   /** A connection to a member. Nothing is sent on it before the other side was judged. */
   connect(peerId: NodeId, host: string, port: number): TLSSocket {
+    this.dialing ??= createSecureContext({ ...this.policy.credentials.forTls(), minVersion: memberVersion });
     const socket: TLSSocket = connect({
       host,
       port,
-      ...this.policy.credentials.forTls(),
-      minVersion: memberVersion,
+      secureContext: this.dialing,
       ALPNProtocols: [protocols.member],
       // Said, so that no variable of the environment says otherwise.
       rejectUnauthorized: true,
