@@ -545,6 +545,11 @@ export interface ClusterStatus {
   readonly leader: string | undefined;
   /** The highest that any node is in; 0 while none has been reached. */
   readonly term: number;
+  /**
+   * As whom this client connects: the URI in its newest certificate, such as `kvorum://shop/user/orders`, or
+   * `anonymous` when it shows none. Missing without TLS, and for a certificate without such a URI.
+   */
+  readonly principal?: string;
   /** Every member; while those are not known, each endpoint. */
   readonly nodes: readonly NodeReport[];
 }

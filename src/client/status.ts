@@ -41,7 +41,8 @@ export async function readStatus(
     term = node.term;
     if (node.role === 'leader') leader = node.id;
   }
-  return { clusterId: engine.clusterId, leader, term, nodes };
+  const { clusterId, principal } = engine;
+  return { clusterId, leader, term, ...(principal === undefined ? {} : { principal }), nodes };
 }
 
 /** What a report shows of a node's own view. */

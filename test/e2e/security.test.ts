@@ -36,6 +36,20 @@ test('the commands of docs/security.md make a cluster with certificates', async 
     }
   }
   expect(told.at(-1)).toBe('hello');
+  const principal = 'kvorum://shop/user/orders';
+  expect((await runCommand(['status'], { environment })).stdout).toContain(`\nasked as ${principal}\n`);
+  const { stdout } = await runCommand(['status', '--json'], { environment });
+  expect(JSON.parse(stdout)).toMatchObject({ principal });
+});
+
+test('the README has the same file and commands, ten in all', () => {
+  const blocks = blocksOf(readFileSync(join(root, 'README.md'), 'utf8'), 'sh');
+  const [, file = '', commands = ''] =
+    /^echo '([^']*)' > cluster.json\n(.*)$/s.exec(blocks.find((one) => one.includes('cert init')) ?? '') ??
+    [];
+  expect(JSON.parse(file)).toEqual(JSON.parse(blocksOf(page, 'json')[0] ?? ''));
+  expect(commands).toBe(blocksOf(page, 'sh')[0]);
+  expect(commands.trim().split('\n')).toHaveLength(9);
 });
 
 test('its example for a service compiles', () => {

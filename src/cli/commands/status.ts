@@ -30,8 +30,8 @@ export async function readWholeStatus(client: KvorumClient, timeoutMs: number): 
 }
 
 /** The status as one JSON document, in which what is not known is `null`. */
-function statusToJson({ clusterId, leader, term, nodes }: ClusterStatus): Record<string, unknown> {
-  return { clusterId: clusterId ?? null, leader: leader ?? null, term, nodes };
+function statusToJson({ clusterId, leader, term, principal, nodes }: ClusterStatus): Record<string, unknown> {
+  return { clusterId: clusterId ?? null, leader: leader ?? null, term, principal, nodes };
 }
 
 /** What is wrong with the cluster: first that members do not hold the same, then that it does not serve. */
@@ -86,6 +86,7 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
   const rightAligned = figures.map((name) => head.indexOf(name));
   return [
     `cluster ${status.clusterId ?? 'unknown'}, leader ${status.leader ?? 'none'}, term ${status.term}`,
+    ...(status.principal === undefined ? [] : [`asked as ${status.principal}`]),
     ...fitColumns([head, ...rows], rightAligned, width),
     ...status.nodes
       .filter(({ trouble = '' }) => trouble !== '')

@@ -90,6 +90,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     };
   }
 
+  get principal(): string | undefined {
+    return this.context.env.network.principal;
+  }
+
   get clusterId(): string | undefined {
     return this.context.clusterId;
   }

@@ -9,6 +9,8 @@ export type { LinkId };
 
 /** Outbound connections of one client: message-oriented, ordered, and possibly gone at any moment. */
 export interface ClientNetwork {
+  /** As whom it comes to nodes: see `ClusterStatus`. */
+  readonly principal?: string | undefined;
   /**
    * Begins to dial `host:port`. Ends in `onOpen` or `onClosed`; the number is not used again in this process.
    */

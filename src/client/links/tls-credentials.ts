@@ -6,7 +6,7 @@ import { createReadStream } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
 import { Credentials, type NamedText } from '../../certificates/credentials.js';
-import { identityOfUri } from '../../certificates/identity.js';
+import { identityOfUri, uriOf } from '../../certificates/identity.js';
 import { subjectNamesOf } from '../../certificates/x509.js';
 import { platform } from './platform.js';
 
@@ -31,11 +31,14 @@ export interface TlsCredentials {
   readonly context: SecureContext;
   /** Of which the own certificate is; `undefined`: there is none, or it names no cluster. */
   readonly cluster: string | undefined;
+  /** The URI in the own certificate, `anonymous` without a certificate; `undefined`: it has no such URI. */
+  readonly principal: string | undefined;
   /** For whom every node's certificate must be; `undefined`: for the host that is dialed. */
   readonly servername: string | undefined;
 }
 
 const fileBytesMax = 1_048_576;
+const anonymous = 'anonymous';
 const minVersion = 'TLSv1.2';
 
 /** Throws `CONFIG`, naming the option or the file, and what is wrong with it. */
@@ -51,14 +54,20 @@ export async function readCredentials(given: GivenTls): Promise<TlsCredentials> 
         `${own.source} is of no use without the authority it comes from: give ca`,
       );
     }
-    return { context: createSecureContext({ minVersion }), cluster: undefined, servername };
+    return {
+      context: createSecureContext({ minVersion }),
+      cluster: undefined,
+      principal: anonymous,
+      servername,
+    };
   }
   const credentials = new Credentials({ ca, certificate, key, passphrase }, platform.wallMs());
   const uris = credentials.certificate === undefined ? [] : subjectNamesOf(credentials.certificate).uris;
   const [identity] = uris.flatMap((uri) => identityOfUri(uri) ?? []);
+  const principal = certificate === undefined ? anonymous : identity && uriOf(identity);
   try {
     const context = createSecureContext({ ...credentials.forTls(), minVersion });
-    return { context, cluster: identity?.cluster, servername };
+    return { context, cluster: identity?.cluster, principal, servername };
   } catch (cause) {
     const { source } = certificate ?? ca;
     throw new KvorumError('CONFIG', `${source} is not taken by OpenSSL: ${(cause as Error).message}`);
@@ -125,6 +134,10 @@ export class CredentialSource {
     this.#ask = ask;
     this.#nowMs = nowMs;
     this.#askedAtMs = nowMs();
+  }
+
+  get principal(): string | undefined {
+    return this.#credentials.principal;
   }
 
   /** What to dial with now. Never rejects. */

@@ -41,6 +41,10 @@ export class WebSocketClient implements ClientNetwork {
     this.options = options;
   }
 
+  get principal(): string | undefined {
+    return this.options.credentials?.principal;
+  }
+
   /** Tells who hears of the links. Once, before the first `open`. */
   attach(handler: ClientNetworkHandler): void {
     this.handler = handler;
