@@ -303,6 +303,7 @@ export class ChaosRun {
           clients: share,
           endpoints: nodes.map((node) => links.addressSeenBy(id, node.id)),
           tls,
+          isPatient: plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates'),
           seed: seeds.uint32(),
           clockBase: this.clock.baseText,
           pauseMs: (clients / operationsPerSecond) * 1_000,

@@ -32,6 +32,8 @@ interface FaultLine {
   readonly id: number;
   readonly kind: string;
   readonly done: string;
+  readonly words: string;
+  readonly toNs: number;
   readonly pairs: readonly (readonly string[])[];
 }
 
@@ -157,6 +159,29 @@ describe('kvorum chaos', () => {
       expect([mirrored?.result, mirrored?.words]).toEqual(['holds', expect.stringContaining('copied anew')]);
     },
   );
+
+  test('replaces the authority and every certificate under load, and no request fails', async () => {
+    const out = join(temporaryFolder(), 'out');
+    // The first fault of this seed replaces the authority.
+    const flags = ['--tls', '--faults', 'certificates', '--seed', '5', '--clients', '3', '--out', out];
+    const running = startCommand(['chaos', '--seconds', endless, ...flags], { ownGroup: true });
+    const rotation = (): FaultLine | undefined =>
+      (linesOf(join(out, 'faults.jsonl')) as FaultLine[]).find(({ done }) => done === 'done');
+    const { words, toNs } = await until(rotation, 'the end of a fault', running.stderr);
+    expect(words).toBe('another authority, in three steps');
+    // Before Ctrl-C, which gives up what is under way.
+    const operations = await until(() => {
+      const all = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
+      const later = all.filter(({ call }) => call > toNs);
+      return later.length > 100 && new Set(later.map(({ c }) => c)).size === 3 && all;
+    }, 'every client to go on');
+    // A conflict is an answer, and tells the version that there is.
+    expect(operations.filter(({ out: end }) => end.st !== 'ok' && end.ver === undefined)).toEqual([]);
+    pressCtrlC(running);
+    const result = await running.result;
+    expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
+    expectCutShort(result, out);
+  });
 
   test('Ctrl-C: reports what there is, and leaves no process behind', async () => {
     const out = join(temporaryFolder(), 'out');

@@ -21,6 +21,7 @@ import { Watcher } from './watcher.js';
  * How long an operation may take is drawn from these: short ones give unknown outcomes, long ones retries.
  */
 const timeoutsMs = [400, 1_500, 4_000, 8_000];
+const patientTimeoutsMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
 /** Of the one client of each process that buys, between two operations, on average. */
@@ -72,6 +73,10 @@ export class Load {
     if (atOnce) this.giveUp.abort();
   }
 
+  private get timeoutsMs(): readonly number[] {
+    return this.settings.isPatient === true ? patientTimeoutsMs : timeoutsMs;
+  }
+
   private flush(): void {
     const { operations, orders, watched, held } = this;
     this.operations = [];
@@ -87,6 +92,7 @@ export class Load {
   private async loop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
     const logical = new LogicalClient(client, name, prng, {
       signal: this.giveUp.signal,
+      timeoutsMs: this.timeoutsMs,
       key: () => this.drawKey(prng),
       perform: (operation, run) => this.perform(name, operation, run),
     });
@@ -102,7 +108,7 @@ export class Load {
     const settings = { name: `${id}.shop`, keyPrefix: `${keyPrefix}shop/`, compacts };
     const shop = new ShopClient(client, settings, prng, {
       clock: this.clock,
-      options: () => ({ timeoutMs: prng.pick(timeoutsMs), signal: this.giveUp.signal }),
+      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.giveUp.signal }),
       report: (record) => this.orders.push(record),
     });
     const { signal } = this.stopping;
@@ -161,6 +167,7 @@ export class Load {
 
 interface LogicalContext {
   readonly signal: AbortSignal;
+  readonly timeoutsMs: readonly number[];
   key(): string;
   perform<T>(
     operation: Unsettled,
@@ -202,7 +209,7 @@ class LogicalClient {
   }
 
   private get options(): { timeoutMs: number; signal: AbortSignal } {
-    return { timeoutMs: this.prng.pick(timeoutsMs), signal: this.context.signal };
+    return { timeoutMs: this.prng.pick(this.context.timeoutsMs), signal: this.context.signal };
   }
 
   private get nextValue(): string {

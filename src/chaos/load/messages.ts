@@ -14,6 +14,8 @@ export interface LoadSettings {
   readonly endpoints: readonly string[];
   /** With which it connects: paths of files. */
   readonly tls: TlsOptions | undefined;
+  /** No fault of the run may make a request fail: so none is given up early on purpose. Default false. */
+  readonly isPatient?: boolean;
   /** Logical clients, each of which does one thing at a time. 1 or more. */
   readonly clients: number;
   readonly seed: number;
