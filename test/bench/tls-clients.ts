@@ -1,0 +1,56 @@
+// The crowd of tls.ts, in a process of its own: clients that all come to one node at once, each for one get.
+
+import { randomBytes } from 'node:crypto';
+import { tlsOf } from '../../src/client/arguments.js';
+import { KvorumClient } from '../../src/client/client.js';
+import { ClientEngine } from '../../src/client/engine/engine.js';
+import { resolveLimits } from '../../src/client/engine/limits.js';
+import type { TlsOptions } from '../../src/client/index.js';
+import { CredentialSource, readCredentials } from '../../src/client/links/tls-credentials.js';
+import { WebSocketClient } from '../../src/client/links/web-socket-client.js';
+import { systemClock, systemTimers } from '../../src/server/platform.js';
+
+export interface Crowd {
+  readonly address: string;
+  readonly tls: TlsOptions;
+  readonly count: number;
+}
+
+export interface CrowdFigures {
+  /** From the first dial to the last answer. */
+  readonly seconds: number;
+  readonly failed: number;
+  /** Of this process, for each client. */
+  readonly processorMs: number;
+}
+
+const { address, tls, count } = JSON.parse(process.argv[2] ?? '') as Crowd;
+// Once, and not by `connect` for each: services have read theirs at their start, on machines of their own.
+const credentials = new CredentialSource(await readCredentials(tlsOf(tls)), undefined);
+const limits = resolveLimits({});
+
+function come(): Promise<unknown> {
+  const bufferedBytesMax = limits.connectionBufferBytesMax;
+  const network = new WebSocketClient({ bufferedBytesMax, holdsProcess: true, credentials });
+  const env = { clock: systemClock, timers: systemTimers, entropy: { bytes: randomBytes }, network };
+  const engine = new ClientEngine(env, { endpoints: [address], endpointsOnly: true, limits });
+  network.attach(engine.handler);
+  const client = new KvorumClient(engine, 30_000, (done) => network.whenDrained(done));
+  engine.start();
+  return client.get('bench/key');
+}
+
+async function storm(): Promise<void> {
+  const [startedMs, before] = [performance.now(), process.cpuUsage()];
+  const ends = await Promise.allSettled(Array.from({ length: count }, come));
+  const { user, system } = process.cpuUsage(before);
+  process.send?.({
+    seconds: (performance.now() - startedMs) / 1_000,
+    failed: ends.filter(({ status }) => status === 'rejected').length,
+    processorMs: (user + system) / 1_000 / count,
+  } satisfies CrowdFigures);
+}
+
+process.once('message', () => void storm());
+process.once('disconnect', () => process.exit());
+process.send?.('ready');
