@@ -1,7 +1,8 @@
 // Certificates for tests, made anew in each run: authorities, and what they issue for nodes and users.
 
-import { createPublicKey, X509Certificate } from 'node:crypto';
+import { createPublicKey, sign, X509Certificate } from 'node:crypto';
 import type { Identity } from '../../src/base/env.js';
+import { bitString, element, elementsOf, objectId, sequence, tags } from '../../src/certificates/der.js';
 import {
   issue,
   makeAuthority,
@@ -9,6 +10,7 @@ import {
   type Authority,
   type Validity,
 } from '../../src/certificates/issue.js';
+import { extensionIds, fieldTags, nameTags, subjectBytesOf } from '../../src/certificates/x509.js';
 
 const dayMs = 86_400_000;
 const nowMs = Date.now();
@@ -45,4 +47,38 @@ export function issued(
   const identity = { cluster, kind, name };
   const cert = issue(by, { identity, hosts, publicKey: createPublicKey(key), validity: during });
   return { ca: by.pem, cert, key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };
+}
+
+/**
+ * As other tools make them: with any common name, and for any purpose. `by`: who signs, else itself. `uri`:
+ * whom it is for; without one it is an authority, which may have others below it.
+ */
+export function foreign(commonName: string, by?: TestAuthority, uri?: string): TestAuthority {
+  const { key, certificate: model } = authorityOf();
+  const inside = (bytes: Uint8Array | undefined): Uint8Array[] =>
+    elementsOf(bytes ?? new Uint8Array()).flatMap(({ content }) =>
+      elementsOf(content).map((one) => one.bytes),
+    );
+  const text = element(tags.utf8String, Buffer.from(commonName));
+  const subject = sequence(element(tags.set, sequence(objectId('2.5.4.3'), text)));
+  const [id, value] =
+    uri === undefined
+      ? [extensionIds.basicConstraints, element(tags.boolean, Buffer.of(0xff))]
+      : [extensionIds.subjectNames, element(nameTags.uri, Buffer.from(uri))];
+  const extension = sequence(objectId(id), element(tags.octetString, sequence(value)));
+  // Version, serial number, algorithm, issuer, validity, subject, key, extensions.
+  const fields = inside(inside(model.raw)[0]);
+  fields[3] = by === undefined ? subject : subjectBytesOf(by.certificate);
+  fields[5] = subject;
+  fields[7] = element(fieldTags.extensions, sequence(extension));
+  const content = sequence(...fields);
+  const signature = bitString(sign('sha256', content, by?.key ?? key));
+  const certificate = new X509Certificate(Buffer.from(sequence(content, ...fields.slice(2, 3), signature)));
+  return { key, certificate, pem: certificate.toString() };
+}
+
+/** One of `foreign` for `node/n1` or `user/orders` of the cluster shop, with the common name localhost. */
+export function foreignLeaf(path: string, by?: TestAuthority): TestLeaf {
+  const { key, pem } = foreign('localhost', by, `kvorum://shop/${path}`);
+  return { ca: by?.pem ?? pem, cert: pem, key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };
 }

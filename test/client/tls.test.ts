@@ -11,7 +11,14 @@ import { inspect } from 'node:util';
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
 import { connect, KvorumError, type ConnectOptions, type TlsOptions } from '../../src/client/index.js';
 import { CredentialSource, type TlsCredentials } from '../../src/client/links/tls-credentials.js';
-import { authorityOf, early, expired, issued, type TestAuthority } from '../certificates/helpers.js';
+import {
+  authorityOf,
+  early,
+  expired,
+  foreignLeaf,
+  issued,
+  type TestAuthority,
+} from '../certificates/helpers.js';
 import { patienceMs, until } from '../waiting.js';
 import { TinyServer } from './tiny-server.js';
 
@@ -125,6 +132,7 @@ describe('a client without one', () => {
     const server = await startServer(local);
     await using kv = await connect({ endpoints: [`wss://${server.endpoint}`], tls, timeoutMs: patienceMs });
     await kv.put('k', 'v');
+    expect((await kv.status({ timeoutMs: 1 })).principal).toBe('anonymous');
     const named = await startServer(node);
     const servername = 'db1.shop';
     const options = { endpoints: [named.endpoint], timeoutMs: patienceMs };
@@ -143,6 +151,12 @@ describe('a client without one', () => {
       () => {
         return issued(shop, 'node/n 1', { hosts: ['127.0.0.1'] });
       },
+    ],
+    [
+      'a user called localhost',
+      /it is a user’s/,
+      { ...tls, servername: 'localhost' },
+      () => foreignLeaf('user/stock', shop),
     ],
     ['an authority that Node does not know', /its authority is not trusted here/, {}, () => local],
   ])('refuses %s', async (_what, words, given, shown) => {

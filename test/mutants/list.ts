@@ -1,5 +1,6 @@
 // All mutants, and those that wait for their feature.
 
+import { certificateMutants } from './certificates.js';
 import { compactionMutants } from './compaction.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...snapshotMutants,
   ...formatLevelMutants,
   ...strangerMutants,
+  ...certificateMutants,
   ...historyMutants,
   ...memberMutants,
   ...restoreMutants,

@@ -1,8 +1,12 @@
 // Figures of snapshots in the node's metrics, and the line in the log while a member catches up.
 
 import { readFileSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { complaintsAbout } from './metrics-lint.js';
+import { Credentials } from '../../src/certificates/credentials.js';
+import { fingerprintOf } from '../../src/certificates/judge.js';
+import { versionOf } from '../../src/server/config/tls.js';
+import { Entrance } from '../../src/server/entrance.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/operate/event-log.js';
 import { EventCounts } from '../../src/server/operate/event-counts.js';
@@ -11,10 +15,11 @@ import { metrics, Metrics } from '../../src/server/operate/metrics.js';
 import { Durations } from '../../src/base/durations.js';
 import type { ServerNode } from '../../src/server/node.js';
 import { reportCatchingUp } from '../../src/server/snapshots/figures.js';
+import { authorityOf, issued, validity } from '../certificates/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
 /** The figures of a node that is in the state of the given parts. */
-function metricsOf(parts: object, time = new VirtualTime(), lost = 0): Metrics {
+function metricsOf(parts: object, time = new VirtualTime(), lost = 0, entrance?: Entrance): Metrics {
   const gauges = {
     connections: { client: 3, peerDialed: 2, peerAccepted: 1 },
     pendingWrites: 0,
@@ -34,7 +39,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0): Metrics {
   const { clock, timers } = time;
   return new Metrics({
     node: node as unknown as ServerNode,
-    entrance: { isOpen: false, certificates: undefined },
+    entrance: entrance ?? { isOpen: false, certificates: undefined },
     clock,
     timers,
     version: '1.2.3',
@@ -271,5 +276,53 @@ describe('a member that catches up', () => {
       'still catching up and not voting: no leader is known, applied through 7',
       'still catching up and not voting: node n2 leads, applied through 7',
     ]);
+  });
+});
+
+describe('the metrics of who is let in', () => {
+  const dayMs = 86_400_000;
+  const authority = authorityOf();
+  const own = issued(authority, 'node/n1', { during: { ...validity, toMs: Date.now() + 10 * dayMs } });
+
+  /** It never listens. `clients`: `undefined` without TLS. */
+  function entranceAt(listen: string, clients: 'required' | 'none' | undefined): Entrance {
+    const named = (text: string): { source: string; text: string } => ({ source: 'test', text });
+    const texts = { ca: named(own.ca), certificate: named(own.cert), key: named(own.key) };
+    const credentials = new Credentials(texts, Date.now());
+    const rules = { cluster: 'shop', names: new Map<string, string>(), denied: new Set<string>() };
+    const tls = clients && { ...rules, folder: '/nowhere', clients };
+    const entrance = new Entrance(
+      { nodeId: 'n1', listen, health: undefined, tls, passphrase: undefined, isInsecure: true },
+      tls && { policy: { credentials, rules, clients: tls.clients }, version: versionOf(tls, 'n1') },
+      { limits: {}, report: () => undefined, routes: () => ({}) },
+    );
+    onTestFinished(() => entrance.close());
+    return entrance;
+  }
+
+  const textOf = (entrance: Entrance): Promise<string> => metricsOf({}, undefined, 0, entrance).text();
+
+  it.each([
+    ['0.0.0.0:7401', undefined, 1],
+    ['0.0.0.0:7401', 'none', 1],
+    ['0.0.0.0:7401', 'required', 0],
+    ['127.0.0.1:7401', undefined, 0],
+  ] as const)('say, as the status does, whether anyone is: at %s, clients %s', async (at, clients, open) => {
+    const entrance = entranceAt(at, clients);
+    expect(await textOf(entrance)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
+    expect(entrance.trouble).toMatch(open === 1 ? `whoever reaches ${at} reads and writes` : /^$/);
+  });
+
+  it('say when the own certificate ends, and each authority', async () => {
+    const daysOf = async (entrance: Entrance): Promise<unknown[]> => {
+      const found = (await textOf(entrance)).matchAll(/^kvorum_certificate_left_seconds.*"(\w+)"} (.*)$/gm);
+      return [...found].map(([, label, seconds]) => [label, Math.round((Number(seconds) * 1_000) / dayMs)]);
+    };
+    const days = [
+      ['node', 10],
+      [fingerprintOf(authority.certificate), 30],
+    ];
+    expect(await daysOf(entranceAt('127.0.0.1:7401', 'required'))).toEqual(days);
+    expect(await daysOf(entranceAt('127.0.0.1:7401', undefined))).toEqual([]);
   });
 });

@@ -39,6 +39,8 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   denied: readonly string[];
   look: () => void;
   own: OwnCertificates;
+  /** Moves its clock to so many days before the end of its certificate, and lets it look. */
+  leave: (days: number) => void;
 } {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-own-'));
   folders.push(folder);
@@ -55,9 +57,10 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   const told: NodeEvent['kind'][] = [];
   let look = (): void => undefined;
   let used = 0;
+  let wallMs = Date.now();
   const denied: string[] = [];
   const options = {
-    clock: systemClock,
+    clock: { ...systemClock, wallMs: () => wallMs },
     timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
     report: ({ kind }: NodeEvent) => void told.push(kind),
     load,
@@ -72,7 +75,11 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   meanwhile(certs);
   const own = new OwnCertificates(options as never, proofs, version);
   expect(own.trouble).toBe('');
-  return { certs, told, used: () => used, denied, look: () => look(), own };
+  const leave = (days: number): void => {
+    wallMs += own.leftMs - days * dayMs;
+    look();
+  };
+  return { leave, certs, told, used: () => used, denied, look: () => look(), own };
 }
 
 test('files that cannot even be looked at change nothing, and are told of once', () => {
@@ -150,4 +157,25 @@ test('the authorities that are trusted are told apart, for the metrics', () => {
   look();
   expect(own.authorities.map(({ label }) => label)).toEqual([...before, fingerprintOf(next.certificate)]);
   expect(own.authorities[1]?.leftMs).toBeGreaterThan(29 * dayMs);
+});
+
+test('the log warns once each 30, 7 and 1 days before the end, the status in the last week', () => {
+  const { told, own, leave } = watched();
+  const ends = (days: string): string => `the certificate of this node ends in ${days} days`;
+  for (const [days, isWarned, trouble] of [
+    [30.1, false, ''],
+    [30, true, ''],
+    [7.1, false, ''],
+    [7, true, ends('7.0')],
+    [1.1, false, ends('1.1')],
+    [1, true, ends('1.0')],
+    [-0.1, false, 'the certificate of this node has expired: kvorum cert renew'],
+  ] as const) {
+    leave(days);
+    expect([days, told.splice(0), own.trouble]).toEqual([days, isWarned ? ['certificateEnds'] : [], trouble]);
+  }
+  // Of what was read anew it warns anew.
+  own.read();
+  leave(30);
+  expect(told).toEqual(['certificatesRead', 'certificateEnds']);
 });

@@ -4,14 +4,23 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { get } from 'node:https';
 import { connect as connectPlain, createServer as createPlainServer } from 'node:net';
-import { createServer, connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import { createServer, connect, type ConnectionOptions, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { Identity } from '../../src/base/env.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { connect as connectClient } from '../../src/client/index.js';
+import { validFor } from '../../src/cli/certificates/authority.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import type { TlsPolicy } from '../../src/transport/security.js';
-import { authorityOf, expired, issued, type TestLeaf } from '../certificates/helpers.js';
+import {
+  authorityOf,
+  early,
+  expired,
+  foreign,
+  foreignLeaf,
+  issued,
+  type TestLeaf,
+} from '../certificates/helpers.js';
 import { until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, upgradeRequest, type TestNode } from './harness.js';
 
@@ -142,6 +151,23 @@ describe('who comes to a node', () => {
       { ...member, ...issued(stranger, 'node/n2') },
       'its authority is not trusted here',
     ],
+    [
+      'a node that is not valid yet',
+      { ...member, ...issued(authority, 'node/n2', { during: early }) },
+      'not valid yet',
+    ],
+    [
+      'a user that is not valid yet',
+      { ...client, ...issued(authority, 'user/orders', { during: early }) },
+      'not valid yet',
+    ],
+    ['a self-signed node', { ...member, ...foreignLeaf('node/n2') }, 'its authority is not trusted here'],
+    ['a self-signed user', { ...client, ...foreignLeaf('user/orders') }, 'its authority is not trusted here'],
+    [
+      'a user called localhost',
+      { ...member, ...foreignLeaf('user/n2', authority) },
+      'could pass for a server',
+    ],
     ['a weak key', { ...client, ...issued(authority, 'user/orders', { key: weak }) }, 'a key of 1024 bits'],
     ['an old protocol', { ...member, ...n2, maxVersion: 'TLSv1.2' }, 'members speak TLSv1.3, not TLSv1.2'],
     ['a denied one', { ...client, ...issued(authority, 'user/lost') }, 'kvorum://shop/user/lost is denied'],
@@ -158,8 +184,8 @@ describe('who comes to a node', () => {
   ])('is refused, in words: %s', async (_name, options, words) => {
     const node = await startNode({ tls: policyOf(n1, { denied: ['kvorum://shop/user/lost'] }) });
     const raw = await come(node, options);
-    await until(() => raw.closed, 'the end');
     expect(raw.text).toMatch(/^HTTP\/1.1 403 /);
+    await until(() => raw.closed, 'the end');
     expect(raw.text).toMatch(words);
     expect(node.handler.opened).toEqual([]);
   });
@@ -170,6 +196,63 @@ describe('who comes to a node', () => {
     expect(await identityAt(node, 'client')).toBeUndefined();
     const late = issued(authority, 'user/orders', { during: expired });
     expect((await come(node, { ...client, ...late })).text).toMatch('it has expired');
+  });
+
+  test('as a member needs a certificate also where clients need none', async () => {
+    const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
+    expect((await come(node, member)).text).toMatch('a node of this cluster shows one');
+  });
+
+  const doors = [
+    ['user/orders', client],
+    ['node/n2', member],
+  ] as const;
+
+  test.each(doors)('may have a chain of five, and no longer one: %s', async (path, door) => {
+    const root = foreign('root');
+    const node = await startNode({ tls: policyOf(issued(root, 'node/n1')) });
+    let [last, between] = [root, ''];
+    for (const length of [3, 4, 5, 6]) {
+      last = foreign(`authority ${length}`, last);
+      between = last.pem + between;
+      const { cert, key } = issued(last, path);
+      // The root need not be sent, and counts all the same.
+      for (const end of [root.pem, '']) {
+        const { text } = await come(node, { ...door, key, cert: cert + between + end });
+        expect(text).toMatch(length <= 5 ? /^HTTP\/1.1 101 / : 'its chain is longer than 5');
+      }
+    }
+  });
+
+  // The clock of OpenSSL cannot be moved from here, so that of whoever signs is.
+  test.each(doors)('may be signed by a clock that is less than an hour ahead: %s', async (path, door) => {
+    const node = await startNode({ tls: policyOf(n1) });
+    const answerAt = async (aheadHours: number): Promise<string> => {
+      const during = validFor(1, Date.now() + aheadHours * 3_600_000);
+      return (await come(node, { ...door, ...issued(authority, path, { during }) })).text;
+    };
+    expect(await answerAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
+    expect(await answerAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
+    expect(await answerAt(-25)).toMatch('it has expired');
+  });
+
+  test('cannot resume a session as a member', async () => {
+    const node = await startNode({ tls: policyOf(n1) });
+    const first = connect({ port: node.port, rejectUnauthorized: false, ...member, ...n2 }).resume();
+    closers.push(() => first.destroy());
+    const session = await new Promise<Buffer>((resolve) => first.once('session', resolve));
+    const again = await come(node, { ...member, ...n2, session });
+    expect(again.socket.isSessionReused()).toBe(false);
+    expect(again.text).toMatch(/^HTTP\/1.1 101 /);
+  });
+
+  test('is refused with a session that was resumed all the same', async () => {
+    const node = await startNode({ tls: policyOf(n1) });
+    const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
+    closers.push(() => reused.mockRestore());
+    for (const [path, door] of doors) {
+      expect((await come(node, { ...door, ...issued(authority, path) })).text).toMatch('not resumed');
+    }
   });
 
   test('cannot resume a session', async () => {
@@ -263,6 +346,9 @@ describe('who answers a node', () => {
 
   test.each<[string, TestLeaf, object]>([
     ['a user', issued(authority, 'user/n2'), {}],
+    ['a user called localhost', foreignLeaf('user/n2', authority), {}],
+    ['a self-signed one', foreignLeaf('node/n2'), {}],
+    ['one that is not valid yet', issued(authority, 'node/n2', { during: early }), {}],
     ['another node', issued(authority, 'node/n3'), {}],
     ['a node of another cluster', issued(authority, 'node/n2', { cluster: 'x' }), {}],
     ['a node of another authority', issued(authorityOf(), 'node/n2'), {}],
@@ -273,7 +359,7 @@ describe('who answers a node', () => {
     const impostor = await answer(leaf, options);
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', impostor.address);
-    await until(() => node.handler.unreachable.length > 1, 'two tries');
+    await until(() => node.handler.unreachable.length > 1 || impostor.heard() > 0, 'two tries');
     expect(impostor.heard()).toBe(0);
     expect(node.handler.opened).toEqual([]);
   });
@@ -286,6 +372,27 @@ describe('who answers a node', () => {
     node.network.dial('n2', impostor.address);
     await until(() => node.handler.unreachable.length > 1 || impostor.heard() > 0, 'two tries');
     expect(impostor.heard()).toBe(0);
+  });
+
+  test('gets no link by a session that was resumed', async () => {
+    const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
+    const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockImplementation(function (
+      this: TLSSocket,
+    ) {
+      return this.remotePort === b.port;
+    });
+    closers.push(() => reused.mockRestore());
+    a.network.dial('n2', b.address);
+    await until(() => a.handler.unreachable.length + a.handler.opened.length > 0, 'a try');
+    expect(a.handler.opened).toEqual([]);
+  });
+
+  test('is dialed with the certificates that there are now', async () => {
+    const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
+    a.network.dial('n3', '127.0.0.1:1');
+    a.network.renew(policyOf(issued(authority, 'node/renewed')));
+    a.network.dial('n2', b.address);
+    expect(await identityAt(b, 'peer')).toMatchObject({ name: 'renewed' });
   });
 
   test('and the right one is heard', async () => {
@@ -349,6 +456,32 @@ describe('who is not trusted any more', () => {
     await until(() => isClosed && raw.closed, 'the end of both');
     expect(text).not.toMatch('101');
     expect(node.handler.links('client')).toHaveLength(1);
+  });
+
+  test.each<[string, Partial<TestLeaf>, TlsPolicy]>([
+    ['a name that is denied', orders, policyOf(n1, denied)],
+    ['an authority that is gone', orders, policyOf(issued(authorityOf(), 'node/n1'))],
+    ['no certificate where one is needed now', {}, policyOf(n1)],
+  ])('gets no further answer: %s', async (_name, leaf, policy) => {
+    const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
+    const raw = await come(node, { ...client, ...leaf });
+    expect(raw.text).toMatch(/^HTTP\/1.1 101 /);
+    node.network.renew(policy);
+    // A ping, whose answer has the same words.
+    raw.socket.write(Buffer.concat([Buffer.of(0x89, 0x86, 0, 0, 0, 0), Buffer.from('there?')]));
+    await until(() => raw.closed || raw.text.includes('there?'), 'the end, or an answer');
+    expect(raw.text).not.toContain('there?');
+  });
+
+  test('is sent nothing more by a node that has dialed him', async () => {
+    const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
+    a.network.dial('n2', b.address);
+    const link = await until(() => a.handler.links('dialed')[0], 'a link');
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    a.network.renew(policyOf(n1, { denied: ['kvorum://shop/node/n2'] }));
+    // The time that a replacement of the link is given.
+    vi.runOnlyPendingTimers().useRealTimers();
+    expect(a.network.send(link, Buffer.of(1))).toBe(false);
   });
 
   test('gets in by no handshake that he has begun before', async () => {

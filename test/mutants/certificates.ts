@@ -1,0 +1,208 @@
+// Mutants of TLS: a check is forgotten, at a door of a node, where it dials, or in a client. The simulator
+// has no handshakes, so each names a test on real sockets.
+
+import type { KillingTest, Mutant } from './mutant.js';
+
+const security = 'transport/security.ts';
+const client = 'client/links/tls.ts';
+const ofNodes = (name: string): KillingTest => ({ file: 'test/transport/tls.test.ts', name });
+const ofClients = (name: string): KillingTest => ({ file: 'test/client/tls.test.ts', name });
+
+export const certificateMutants: readonly Mutant[] = [
+  {
+    id: 'TLS1',
+    name: 'what OpenSSL has found wrong with whoever comes is not looked at',
+    test: ofNodes('is refused, in words: an expired one'),
+    edits: [{ file: security, find: 'if (!socket.authorized)', replace: 'if (false)' }],
+  },
+  {
+    id: 'TLS2',
+    name: 'clients need no certificate, whatever the cluster file says',
+    test: ofNodes('is refused, in words: a client without a certificate'),
+    edits: [{ file: security, find: " && this.policy.clients === 'none'", replace: '' }],
+  },
+  {
+    id: 'TLS3',
+    name: 'members need no certificate where clients need none',
+    test: ofNodes('also where clients need none'),
+    edits: [{ file: security, find: "as === 'client' && ", replace: '' }],
+  },
+  {
+    id: 'TLS4',
+    name: 'a node comes in as a client',
+    test: ofNodes('is refused, in words: a node as a client'),
+    edits: [{ file: security, find: "if (identity.kind !== 'user')", replace: 'if (false)' }],
+  },
+  {
+    id: 'TLS5',
+    name: 'a user comes in as a member',
+    test: ofNodes('is refused, in words: a user as a member'),
+    edits: [{ file: security, find: "if (kind !== 'node')", replace: 'if (false)' }],
+  },
+  {
+    id: 'TLS6',
+    name: 'a member may speak an old TLS',
+    test: ofNodes('is refused, in words: an old protocol'),
+    edits: [{ file: security, find: 'if (version !== memberVersion)', replace: 'if (false)' }],
+  },
+  {
+    id: 'TLS7',
+    name: 'who was judged for one door goes through the other',
+    test: ofNodes('is refused, in words: a user at the door of members'),
+    edits: [{ file: 'transport/listener.ts', find: 'proven?.as !== kind', replace: 'proven === undefined' }],
+  },
+  {
+    id: 'TLS8',
+    name: 'whoever comes may be denied',
+    test: ofNodes('is refused, in words: a denied one'),
+    edits: [
+      {
+        file: security,
+        find: 'return judge(leaf, this.policy.rules);',
+        replace: 'return judge(leaf, { ...this.policy.rules, denied: new Set() });',
+      },
+    ],
+  },
+  {
+    id: 'TLS9',
+    name: 'a node gives tickets for sessions',
+    test: ofNodes('cannot resume a session as a member'),
+    edits: [{ file: security, find: 'constants.SSL_OP_NO_TICKET | ', replace: '' }],
+  },
+  {
+    id: 'TLS10',
+    name: 'a resumed session is let in',
+    test: ofNodes('resumed all the same'),
+    edits: [
+      {
+        file: security,
+        find: '(socket);\n    if (socket.isSessionReused())',
+        replace: '(socket);\n    if (false)',
+      },
+    ],
+  },
+  {
+    id: 'TLS11',
+    name: 'an authority counts that was trusted when the handshake began',
+    test: ofNodes('that he has begun before'),
+    edits: [
+      {
+        file: security,
+        find: 'if (!isIssuedBy(leaf, this.policy.credentials.authorities))',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    id: 'TLS12',
+    name: 'a node speaks before it has judged who answers',
+    test: ofNodes('hears nothing of it: a node of another cluster'),
+    edits: [{ file: security, find: 'this.judgeDialed(socket, peerId);', replace: '' }],
+  },
+  {
+    id: 'TLS13',
+    name: 'what OpenSSL has found wrong with who answers a node is not looked at',
+    test: ofNodes('hears nothing of it: an expired one'),
+    edits: [{ file: security, find: 'rejectUnauthorized: true', replace: 'rejectUnauthorized: false' }],
+  },
+  {
+    id: 'TLS14',
+    name: 'any node may answer for the one that is dialed',
+    test: ofNodes('hears nothing of it: another node'),
+    edits: [{ file: security, find: 'if (isNameOf(identity.name, peerId))', replace: 'if (true)' }],
+  },
+  {
+    id: 'TLS15',
+    name: 'who answers a node is not held to the rules of members',
+    test: ofNodes('hears nothing of it: one that speaks another protocol'),
+    edits: [{ file: security, find: '    checkMember(socket, leaf, identity);\n', replace: '' }],
+  },
+  {
+    id: 'TLS16',
+    name: 'who answers a node may resume a session',
+    test: ofNodes('by a session that was resumed'),
+    edits: [
+      {
+        file: security,
+        find: 'one`);\n    if (socket.isSessionReused())',
+        replace: 'one`);\n    if (false)',
+      },
+    ],
+  },
+  {
+    id: 'TLS17',
+    name: 'a node dials with the certificates of before',
+    test: ofNodes('is dialed with the certificates that there are now'),
+    edits: [{ file: security, find: 'this.dialing = undefined;', replace: '' }],
+  },
+  {
+    id: 'TLS18',
+    name: 'who is denied stays connected',
+    test: ofNodes('gets no further answer: a name that is denied'),
+    edits: [{ file: security, find: 'judge(leaf, rules);', replace: '' }],
+  },
+  {
+    id: 'TLS19',
+    name: 'who has lost his authority stays connected',
+    test: ofNodes('gets no further answer: an authority that is gone'),
+    edits: [
+      { file: security, find: 'if (!isIssuedBy(leaf, credentials.authorities))', replace: 'if (false)' },
+    ],
+  },
+  {
+    id: 'TLS20',
+    name: 'who has no certificate stays connected when one is needed',
+    test: ofNodes('gets no further answer: no certificate where one is needed now'),
+    edits: [{ file: security, find: "return clients === 'none';", replace: 'return true;' }],
+  },
+  {
+    id: 'TLS21',
+    name: 'links that a node has dialed are not judged again',
+    test: ofNodes('by a node that has dialed him'),
+    edits: [
+      {
+        file: 'transport/websocket-network.ts',
+        find: 'security.isStillTrusted(link.socket as TLSSocket)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    id: 'TLS22',
+    name: 'a client does not look at what OpenSSL has found wrong',
+    test: ofClients('that has expired before it says a word'),
+    edits: [{ file: client, find: 'rejectUnauthorized: true', replace: 'rejectUnauthorized: false' }],
+  },
+  {
+    id: 'TLS23',
+    name: 'a client believes a node of any cluster',
+    test: ofClients('of another cluster before it says a word'),
+    edits: [{ file: client, find: 'const wanted = cluster ?? ', replace: 'const wanted = ' }],
+  },
+  {
+    id: 'TLS24',
+    name: 'a client without a certificate believes a user',
+    test: ofClients('refuses a user called localhost'),
+    edits: [
+      { file: client, find: 'cluster !== undefined || uri !== undefined', replace: 'cluster !== undefined' },
+    ],
+  },
+  {
+    id: 'TLS25',
+    name: 'a client without a certificate believes a node of any host',
+    test: ofClients('refuses another host'),
+    edits: [
+      {
+        file: client,
+        find: 'checkServerIdentity(host, shown.toLegacyObject()) === undefined',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    id: 'TLS26',
+    name: 'a client believes a resumed session',
+    test: ofClients('all the same proves nothing'),
+    edits: [{ file: client, find: 'if (!socket.isSessionReused())', replace: 'if (true)' }],
+  },
+];
