@@ -21,6 +21,7 @@ import { tlsOf } from '../../src/client/arguments.js';
 import { readCredentials } from '../../src/client/links/tls-credentials.js';
 import { connect, type KvorumClient, type TlsOptions } from '../../src/client/index.js';
 import { splitAddress } from '../../src/server/config/address.js';
+import { aWhile } from '../waiting.js';
 import { median } from './ratios.js';
 import type { Crowd, CrowdFigures } from './tls-clients.js';
 
@@ -129,13 +130,14 @@ async function storm(): Promise<void> {
   console.log(await agreedWith(crowd));
   const [first, second] = [await gather(crowd), await gather(crowd)];
   await load(side, { ...puts, clients: 1 }, 5 * turnMs);
-  const calmMs = await p99MsUntil(client, new Promise((resolve) => setTimeout(resolve, 4 * turnMs)));
+  const calmMs = await p99MsUntil(client, aWhile(4 * turnMs));
   const coming = first();
   const stormMs = await p99MsUntil(client, coming);
   const { seconds, failed } = await coming;
   console.log(
     `${count} connections served in ${seconds.toFixed(1)} s, ${failed} failed; put p99 ` +
-      `${calmMs.toFixed(1)} ms before, ${stormMs.toFixed(1)} ms meanwhile, ${(stormMs / calmMs).toFixed(1)} times`,
+      `${calmMs.toFixed(1)} ms before, ${stormMs.toFixed(1)} ms meanwhile, ` +
+      `${(stormMs / calmMs).toFixed(1)} times`,
   );
   const meter = new ProcessorMeter(side.nodes);
   const alone = await second();
