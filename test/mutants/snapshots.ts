@@ -212,8 +212,8 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/records/version-record.ts',
-        find: 'if (wordAt(bytes, versionCheckOffset) !== check || (deleted && !isEmpty)) {',
-        replace: 'if (check < 0 && deleted && !isEmpty) {',
+        find: 'signedWordAt(bytes, versionCheckOffset) !== checkOfVersion(found) || (deleted && !isEmpty)',
+        replace: 'false',
       },
     ],
   },
