@@ -6,7 +6,6 @@ import { defined } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
 import type {
   ClientOperation,
-  DeleteOperation,
   Guard,
   LeaseId,
   PutOperation,
@@ -18,7 +17,7 @@ import * as check from './arguments.js';
 import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
 import { submitAbortable, tryToListen } from './abort-signals.js';
-import { answered, callError, previousError, written } from './call-errors.js';
+import { answered, callError, written } from './call-errors.js';
 import { formOf } from './collections/arguments.js';
 import { OpenCollection } from './collections/collection.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
@@ -30,7 +29,8 @@ import type { EngineAnswers, EngineDone, EngineRequest, RequestKind } from './en
 import { Entry } from './entry.js';
 import { restAfter } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './kvorum.js';
-import { changesPageMax, diff, keyHistory, undo, type HistoryCalls } from './history/history.js';
+import { historyCalls, writeAndLookBack, type Asking } from './history/calls.js';
+import { diff, keyHistory, undo } from './history/history.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
 import { Leases } from './leases/leases.js';
 import { TimedKeys } from './leases/timed-keys.js';
@@ -51,6 +51,7 @@ import type {
   DiffOptions,
   GetResult,
   HistoryOptions,
+  IncrementOptions,
   LeaderOptions,
   LeadOptions,
   LeaseLike,
@@ -64,6 +65,7 @@ import type {
   RangeSelection,
   ReadOptions,
   TransactOptions,
+  TryLockOptions,
   WatchOptions,
   WatchPosition,
   WriteOptions,
@@ -97,6 +99,7 @@ export class KvorumClient implements Kvorum {
   readonly #engine: ClientEngine;
   readonly #release: (done: () => void) => void;
   readonly #timeoutMs: number;
+  readonly #asking: Asking;
   readonly #updates: Updates;
   readonly #leases: Leases;
   readonly #timedKeys: TimedKeys;
@@ -114,6 +117,13 @@ export class KvorumClient implements Kvorum {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
     this.#release = release;
+    this.#asking = {
+      timeoutMs,
+      nowMs: () => engine.nowMs(),
+      call: this.#call.bind(this),
+      write: (operation, options) => this.#write(operation, options),
+      commit: (operation, options) => this.#commit(operation, options),
+    };
     this.#updates = new Updates(engine);
     this.#leases = new Leases(engine, {
       write: (operation, options) => this.#write(operation, options),
@@ -160,18 +170,22 @@ export class KvorumClient implements Kvorum {
   async update(
     key: BytesLike,
     fn: UpdateFunction,
-    options: CallOptions = check.noOptions,
+    options: WriteOptions = check.noOptions,
   ): Promise<Entry | undefined> {
     const given = check.optionsOf(options, 'update');
     const place = check.keyOf(key);
     const signal = check.signalOf(given.signal);
+    const guard = check.guardOf(given.guard);
     return this.#updates.run({
       key: place,
       fn: check.updateFunctionOf(fn),
       timeoutMs: check.timeoutOf(given.timeoutMs, this.#timeoutMs),
       signal,
       get: (timeoutMs) => this.#call<'get'>(getOf(place, check.noOptions), { timeoutMs, signal }),
-      put: (operation, timeoutMs) => this.#call<'write'>({ kind: 'write', operation }, { timeoutMs, signal }),
+      put: (operation, timeoutMs) =>
+        guard === undefined
+          ? this.#call<'write'>({ kind: 'write', operation }, { timeoutMs, signal })
+          : this.#callGuarded<'write'>({ kind: 'write', operation, guard }, guard, { timeoutMs, signal }),
     });
   }
 
@@ -188,7 +202,7 @@ export class KvorumClient implements Kvorum {
       const condition = check.conditionOf({ ifRevision });
       const operation = condition === undefined ? plain : { ...plain, condition };
       if (wantsPrevious) {
-        const { count, revision, previous } = await this.#writeAndLookBack(operation, given);
+        const { count, revision, previous } = await writeAndLookBack(this.#asking, operation, given);
         return { deleted: count, revision, previous };
       }
       const { count, revision } = await this.#write(operation, given);
@@ -254,13 +268,16 @@ export class KvorumClient implements Kvorum {
   async increment(
     key: BytesLike,
     by: number | bigint = 1,
-    options: WriteOptions = check.noOptions,
+    options: IncrementOptions = check.noOptions,
   ): Promise<IncrementResult> {
     const given = check.optionsOf(options, 'increment');
-    const operation = transactionOf({ success: [{ increment: key, by }] }, 'the increment');
+    const previous = check.flagOf(given.previous, 'previous');
+    const operation = transactionOf({ success: [{ increment: key, by, previous }] }, 'the increment');
     const answer = await this.#commit(operation, given);
-    const entry = defined(outcomeOf(operation, answer).results[0]?.entry, 'the number that was incremented');
-    return { revision: answer.revision, value: Number(entry.text()), entry };
+    const [result] = outcomeOf(operation, answer).results;
+    const entry = defined(result?.entry, 'the number that was incremented');
+    const done = { revision: answer.revision, value: Number(entry.text()), entry };
+    return previous ? { ...done, previous: result?.previous } : done;
   }
 
   async history(key: BytesLike, options: HistoryOptions = check.noOptions): Promise<readonly Change[]> {
@@ -268,7 +285,7 @@ export class KvorumClient implements Kvorum {
     const { revision } = given;
     const from = revision === undefined ? 0 : check.revisionOf(revision, 'revision', 1);
     const limit = check.changesLimitOf(given.limit, 100);
-    return keyHistory(this.#historyCalls(given), check.keyOf(key), from, limit);
+    return keyHistory(historyCalls(this.#asking, given), check.keyOf(key), from, limit);
   }
 
   async diff(
@@ -279,12 +296,12 @@ export class KvorumClient implements Kvorum {
     const given = check.optionsOf(options, 'diff');
     const first = check.revisionOf(from, 'from', 0);
     const last = to === undefined ? 0 : check.revisionOf(to, 'to', Math.max(1, first));
-    return diff(this.#historyCalls(given), check.rangeOf(given), first, last);
+    return diff(historyCalls(this.#asking, given), check.rangeOf(given), first, last);
   }
 
-  async undo(revision: Revision, options: CallOptions = check.noOptions): Promise<UndoResult> {
+  async undo(revision: Revision, options: WriteOptions = check.noOptions): Promise<UndoResult> {
     const given = check.optionsOf(options, 'undo');
-    return undo(this.#historyCalls(given), check.revisionOf(revision, 'revision', 1));
+    return undo(historyCalls(this.#asking, given), check.revisionOf(revision, 'revision', 1));
   }
 
   async revisionAt(date: Date | number, options: CallOptions = check.noOptions): Promise<Revision> {
@@ -337,7 +354,7 @@ export class KvorumClient implements Kvorum {
     return new OpenCollection(this, prefix, form);
   }
 
-  async compact(revision: Revision, options: CallOptions = check.noOptions): Promise<void> {
+  async compact(revision: Revision, options: WriteOptions = check.noOptions): Promise<void> {
     const given = check.optionsOf(options, 'compact');
     await this.#write({ kind: 'compact', revision: check.revisionOf(revision, 'revision', 1) }, given);
   }
@@ -366,7 +383,7 @@ export class KvorumClient implements Kvorum {
     });
   }
 
-  async keepLease(lease: LeaseLike, options: CallOptions = check.noOptions): Promise<void> {
+  async keepLease(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<void> {
     const given = check.optionsOf(options, 'keepLease');
     const leaseId = check.givenLeaseOf(lease);
     const { count } = await this.#write({ kind: 'keepLeases', leaseIds: [leaseId] }, given);
@@ -384,13 +401,17 @@ export class KvorumClient implements Kvorum {
     return this.#leases.keysOf(check.givenLeaseOf(lease), given);
   }
 
-  async revokeLease(lease: LeaseLike, options: CallOptions = check.noOptions): Promise<number> {
+  async revokeLease(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<number> {
     const given = check.optionsOf(options, 'revokeLease');
     return (await this.#write({ kind: 'revokeLease', leaseId: check.givenLeaseOf(lease) }, given)).count;
   }
 
   lock(name: string, options: LockOptions = check.noOptions): Promise<Lock> {
     return this.#recipes.lock(name, options);
+  }
+
+  tryLock(name: string, options: TryLockOptions = check.noOptions): Promise<Lock | undefined> {
+    return this.#recipes.tryLock(name, options);
   }
 
   withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions = check.noOptions): Promise<T> {
@@ -486,32 +507,13 @@ export class KvorumClient implements Kvorum {
     await new Promise<void>((resolve) => this.#engine.close(() => this.#release(resolve)));
   }
 
-  /** Each call gets what is left of the time of all. */
-  #historyCalls(options: CallOptions): HistoryCalls {
-    const deadlineMs = this.#engine.nowMs() + check.timeoutOf(options.timeoutMs, this.#timeoutMs);
-    const signal = check.signalOf(options.signal);
-    const within = (): CallOptions => ({ timeoutMs: Math.max(1, deadlineMs - this.#engine.nowMs()), signal });
-    // A revision that does not exist yet is refused at once, where a lagging node would wait for it.
-    const newest = readAt(0);
-    return {
-      keyHistory: (key, revision, limit) =>
-        this.#ask<'history'>({ kind: 'history', key, limit, ...newest, revision }, within()),
-      changes: (span, after, revision) => {
-        const place = { afterRevision: after.revision, afterSub: after.sub, limit: changesPageMax };
-        return this.#ask<'changes'>({ kind: 'changes', ...span, ...place, ...newest, revision }, within());
-      },
-      get: (key, revision) => this.#ask<'get'>(getAt(key, revision), within()),
-      commit: (operation) => this.#ask<'transaction'>({ kind: 'transaction', operation }, within()),
-    };
-  }
-
   async #putWith(operation: PutOperation, given: PutOptions): Promise<PutResult> {
     const wantsPrevious = check.flagOf(given.previous, 'previous');
     const leaseId = check.leaseIdOf(given.lease);
     const put = async (under: LeaseId | undefined, options: WriteOptions): Promise<PutResult> => {
       const leased = under === undefined ? operation : { ...operation, leaseId: under };
       if (!wantsPrevious) return { revision: (await this.#write(leased, options)).revision };
-      const { revision, previous } = await this.#writeAndLookBack(leased, options);
+      const { revision, previous } = await writeAndLookBack(this.#asking, leased, options);
       return { revision, previous };
     };
     if (given.ttlMs === undefined) return put(leaseId, given);
@@ -524,30 +526,6 @@ export class KvorumClient implements Kvorum {
 
   #count(given: CountOptions): Promise<CountAnswer> {
     return this.#ask<'count'>({ kind: 'count', ...check.rangeOf(given), ...readOf(given) }, given);
-  }
-
-  /**
-   * Writes, and reads what the key was one revision before: the same however often the write had to be sent,
-   * and nothing that the cluster has to keep for it.
-   */
-  async #writeAndLookBack(
-    operation: PutOperation | DeleteOperation,
-    options: WriteOptions,
-  ): Promise<{ readonly count: number; readonly revision: Revision; readonly previous: Entry | undefined }> {
-    const timeoutMs = check.timeoutOf(options.timeoutMs, this.#timeoutMs);
-    const deadlineMs = this.#engine.nowMs() + timeoutMs;
-    const { count, revision } = await this.#write(operation, options);
-    const before = revision - 1;
-    const wasAbsent =
-      before === 0 || operation.condition?.revision === 0 || (operation.kind === 'delete' && count === 0);
-    if (wasAbsent) return { count, revision, previous: undefined };
-    const read = { ...readOf({ consistency: 'serializable' }), revision: before, minRevision: before };
-    const answer = await this.#call<'get'>(
-      { kind: 'get', key: operation.key, ...read },
-      { signal: options.signal, timeoutMs: Math.max(1, deadlineMs - this.#engine.nowMs()) },
-    );
-    if (answer instanceof KvorumError) throw previousError(answer, operation, revision);
-    return { count, revision, previous: answer.record === undefined ? undefined : new Entry(answer.record) };
   }
 
   async #write(operation: ClientOperation, options: WriteOptions): Promise<WriteAnswer> {

@@ -24,6 +24,7 @@ import type {
   DiffOptions,
   GetResult,
   HistoryOptions,
+  IncrementOptions,
   LeaderOptions,
   LeadOptions,
   LeaseLike,
@@ -37,6 +38,7 @@ import type {
   RangeSelection,
   ReadOptions,
   TransactOptions,
+  TryLockOptions,
   WatchOptions,
   WatchPosition,
   WriteOptions,
@@ -97,9 +99,10 @@ export interface Keys {
    *
    * What `fn` throws ends the call, and the key is unchanged. Otherwise it fails as `get` and `put` do, but
    * never with CONFLICT; with TIMEOUT also when others were always faster. A write of which it is not known
-   * whether it took effect is not repeated: the error's outcome is `unknown`.
+   * whether it took effect is not repeated: the error's outcome is `unknown`. A `guard` is judged with the
+   * write, so not where `fn` leaves the key alone.
    */
-  update(key: BytesLike, fn: UpdateFunction, options?: CallOptions): Promise<Entry | undefined>;
+  update(key: BytesLike, fn: UpdateFunction, options?: WriteOptions): Promise<Entry | undefined>;
 
   /**
    * Deletes a key, or all keys of a range. A range of more than 10,000 keys or 8 MiB is deleted in several
@@ -164,7 +167,7 @@ export interface Transactions {
    * Fails with INVALID_ARGUMENT when the key holds no integer of up to 18 digits, or would not any more; and
    * as `txn` does.
    */
-  increment(key: BytesLike, by?: number | bigint, options?: WriteOptions): Promise<IncrementResult>;
+  increment(key: BytesLike, by?: number | bigint, options?: IncrementOptions): Promise<IncrementResult>;
 
   /** Writes and deletes at one revision. Limits and errors as of `txn`. */
   batch(steps: readonly WriteStep[], options?: WriteOptions): Promise<BatchResult>;
@@ -195,7 +198,7 @@ export interface History {
    * Fails with CONFLICT when one of them was written since, which `details` name, and changes nothing then;
    * with COMPACTED when what was before is gone; and as `txn` does.
    */
-  undo(revision: Revision, options?: CallOptions): Promise<UndoResult>;
+  undo(revision: Revision, options?: WriteOptions): Promise<UndoResult>;
 
   /**
    * The newest revision of a date, to the second: give it to reads to see the store as it was. 0: nothing had
@@ -212,7 +215,7 @@ export interface History {
    * Fails with FUTURE_REVISION when the revision is above the newest; with UNSUPPORTED until the cluster is
    * raised to format level 2; and as `put` does.
    */
-  compact(revision: Revision, options?: CallOptions): Promise<void>;
+  compact(revision: Revision, options?: WriteOptions): Promise<void>;
 }
 
 /** Entries, read while they are iterated over. Each iteration begins anew, with what is newest then. */
@@ -282,7 +285,7 @@ export interface Leases {
    * Begins the time of a lease of whichever client anew. Fails with LEASE_NOT_FOUND, also for one that
    * somebody else was granted, and as `put` does.
    */
-  keepLease(lease: LeaseLike, options?: CallOptions): Promise<void>;
+  keepLease(lease: LeaseLike, options?: WriteOptions): Promise<void>;
 
   /**
    * All leases that this client may use, by their ids: those of its user, of whichever client, and those that
@@ -300,7 +303,7 @@ export interface Leases {
    * Ends a lease of whichever client, and deletes its keys: how many. Fails with LEASE_NOT_FOUND, with DENIED
    * for one that somebody else was granted, and as `put` does.
    */
-  revokeLease(lease: LeaseLike, options?: CallOptions): Promise<number>;
+  revokeLease(lease: LeaseLike, options?: WriteOptions): Promise<number>;
 }
 
 /** Who may do what only some may do at once. */
@@ -316,6 +319,13 @@ export interface Locks {
    * with LEASE_NOT_FOUND when the `lease` that was given has ended; with ABORTED; and as `lease` does.
    */
   lock(name: string, options?: LockOptions): Promise<Lock>;
+
+  /**
+   * As `lock`, without waiting in line: `undefined` when somebody else holds it or is in line before, also
+   * another task with the same `lease`. That nobody answers is never taken for this: it fails as `lease` does
+   * then; with LEASE_NOT_FOUND when the `lease` that was given has ended; and with ABORTED.
+   */
+  tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined>;
 
   /** Runs `fn` while the lock is held, and releases it. Fails with what `fn` throws, and as `lock` does. */
   withLock<T>(name: string, fn: LockedFunction<T>, options?: LockOptions): Promise<T>;

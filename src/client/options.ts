@@ -134,6 +134,11 @@ export interface WriteOptions extends CallOptions {
   readonly guard?: Guard | undefined;
 }
 
+export interface IncrementOptions extends WriteOptions {
+  /** Tell what the key was before. Default false. */
+  readonly previous?: boolean | undefined;
+}
+
 /** What a lease of this client tells of itself. */
 export interface LeaseState {
   /** 1 .. 2^53-1, drawn at random. */
@@ -236,6 +241,8 @@ export interface LeaseOptions extends WriteOptions {
    */
   readonly ttlMs: number;
 }
+
+export type TryLockOptions = Omit<LockOptions, 'waitMs'>;
 
 export interface LockOptions {
   /**
@@ -430,7 +437,7 @@ export const optionNames = {
   }),
   get: namesOf<ReadOptions>(ofRead),
   getWithRevision: namesOf<ReadOptions>(ofRead),
-  update: namesOf<CallOptions>(ofCall),
+  update: namesOf<WriteOptions>(ofWrite),
   delete: namesOf<DeleteOptions>({ ifRevision: true, previous: true, ...ofWrite }),
   range: namesOf<RangeOptions>({
     ...ofSelection,
@@ -444,16 +451,16 @@ export const optionNames = {
   countWithRevision: namesOf<CountOptions>({ ...ofSelection, ...ofRead }),
   txn: namesOf<WriteOptions>(ofWrite),
   batch: namesOf<WriteOptions>(ofWrite),
-  increment: namesOf<WriteOptions>(ofWrite),
+  increment: namesOf<IncrementOptions>({ previous: true, ...ofWrite }),
   transact: namesOf<TransactOptions>({ attemptsMax: true, ...ofWrite }),
   scopePut: namesOf<Pick<PutOptions, 'lease'>>({ lease: true }),
   lease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
   keep: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
   grantLease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
-  keepLease: namesOf<CallOptions>(ofCall),
+  keepLease: namesOf<WriteOptions>(ofWrite),
   leases: namesOf<CallOptions>(ofCall),
   leaseKeys: namesOf<CallOptions>(ofCall),
-  revokeLease: namesOf<CallOptions>(ofCall),
+  revokeLease: namesOf<WriteOptions>(ofWrite),
   lock: namesOf<LockOptions>({
     ttlMs: true,
     lease: true,
@@ -462,6 +469,7 @@ export const optionNames = {
     places: true,
     signal: true,
   }),
+  tryLock: namesOf<TryLockOptions>({ ttlMs: true, lease: true, shared: true, places: true, signal: true }),
   release: namesOf<CallOptions>(ofCall),
   lead: namesOf<LeadOptions>({ ttlMs: true, value: true, signal: true }),
   leader: namesOf<LeaderOptions>({ signal: true }),
@@ -470,7 +478,7 @@ export const optionNames = {
   take: namesOf<TakeOptions>({ waitMs: true, signal: true }),
   history: namesOf<HistoryOptions>({ limit: true, revision: true, ...ofCall }),
   diff: namesOf<DiffOptions>({ ...ofSelection, ...ofCall }),
-  undo: namesOf<CallOptions>(ofCall),
+  undo: namesOf<WriteOptions>(ofWrite),
   watch: namesOf<WatchOptions>({
     ...ofWatched,
     startRevision: true,
@@ -489,7 +497,7 @@ export const optionNames = {
   changesSince: namesOf<ChangesSinceOptions>({ key: true, limit: true, ...ofSelection, ...ofCall }),
   collection: namesOf<CollectionOptions<unknown>>({ codec: true, version: true, upgrade: true }),
   revisionAt: namesOf<CallOptions>(ofCall),
-  compact: namesOf<CallOptions>(ofCall),
+  compact: namesOf<WriteOptions>(ofWrite),
   status: namesOf<CallOptions>(ofCall),
   raiseFormat: namesOf<CallOptions>(ofCall),
   members: namesOf<CallOptions>(ofCall),

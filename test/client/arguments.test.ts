@@ -102,7 +102,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
       ['k', 'bytes'],
       [() => 'v', 'function'],
     ],
-    options: ofCall,
+    options: ofWrite,
   },
   delete: {
     given: [['k', 'bytes', 'selection']],
@@ -124,7 +124,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
       ['k', 'bytes'],
       [5, 'integer'],
     ],
-    options: ofWrite,
+    options: { previous: 'flag', ...ofWrite },
   },
   history: { given: [['k', 'bytes']], options: { limit: 'count', revision: 'count', ...ofCall } },
   diff: {
@@ -134,7 +134,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     ],
     options: { ...ofSelection, ...ofCall },
   },
-  undo: { given: [[1, 'count']], options: ofCall },
+  undo: { given: [[1, 'count']], options: ofWrite },
   watch: {
     given: [],
     options: {
@@ -160,15 +160,19 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     options: { codec: 'codec', version: 'count', upgrade: 'function' },
   },
   revisionAt: { given: [[new Date(0), 'date']], options: ofCall },
-  compact: { given: [[1, 'count']], options: ofCall },
+  compact: { given: [[1, 'count']], options: ofWrite },
   lease: { given: [], options: { ttlMs: 'other', ...ofWrite } },
   keep: { given: [[() => 'done', 'function']], options: { ttlMs: 'other', ...ofWrite } },
   grantLease: { given: [], options: { ttlMs: 'other', ...ofWrite } },
-  keepLease: { given: [[7, 'lease']], options: ofCall },
+  keepLease: { given: [[7, 'lease']], options: ofWrite },
   leases: { given: [], options: ofCall },
   leaseKeys: { given: [[7, 'lease']], options: ofCall },
-  revokeLease: { given: [[7, 'lease']], options: ofCall },
+  revokeLease: { given: [[7, 'lease']], options: ofWrite },
   lock: { given: [['l', 'name']], options: ofLock },
+  tryLock: {
+    given: [['l', 'name']],
+    options: { ttlMs: 'other', lease: 'other', shared: 'flag', places: 'count', signal: 'signal' },
+  },
   withLock: {
     given: [
       ['l', 'name'],

@@ -248,7 +248,7 @@ describe('options', () => {
     ],
     ['get', (c, options) => c.get('k', options), read],
     ['delete', (c, options) => c.delete('k', options), `ifRevision, previous, ${write}`],
-    ['update', (c, options) => c.update('k', () => 'v', options), call],
+    ['update', (c, options) => c.update('k', () => 'v', options), write],
     [
       'range',
       (c, options) => c.range(options).all(),

@@ -292,3 +292,36 @@ describe('an election', () => {
       expect(seen.filter((leader) => leader !== undefined)).toEqual(['a', 'b', 'b']);
     }));
 });
+
+describe('a lock that is only tried', () => {
+  test('is given when it is free, and leaves nothing behind when it is not', () =>
+    withCluster(async (kv, cluster) => {
+      const other = cluster.client();
+      const lock = await kv.tryLock('jobs');
+      expect(lock?.isHeld).toBe(true);
+      expect(await other.tryLock('jobs')).toBeUndefined();
+      expect([await kv.count(), (await kv.leases()).length]).toEqual([1, 1]);
+      await lock?.release();
+      for (const one of [kv, other]) expect(await one.tryLock('jobs', { shared: true })).toBeDefined();
+    }));
+
+  test('does not wait for another task with the same lease', () =>
+    withCluster(async (kv) => {
+      const lease = await kv.lease({ ttlMs: 5_000 });
+      const lock = await kv.lock('jobs', { lease });
+      expect(await kv.tryLock('jobs', { lease })).toBeUndefined();
+      expect((await errorOf(kv.lock('jobs', { lease, waitMs: 0 }))).code).toBe('TIMEOUT');
+      await lock.release();
+      expect(await kv.tryLock('jobs', { lease })).toBeDefined();
+      await lease.revoke();
+      expect((await errorOf(kv.tryLock('jobs', { lease }))).code).toBe('LEASE_NOT_FOUND');
+    }));
+
+  test('is not taken for held when nobody answers', () =>
+    withCluster(async (kv, cluster) => {
+      await kv.put('a', '1');
+      for (const node of nodes) cluster.pause(node);
+      expect((await errorOf(kv.tryLock('jobs'))).code).toBe('UNAVAILABLE');
+      for (const node of nodes) cluster.resume(node);
+    }));
+});

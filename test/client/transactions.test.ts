@@ -333,3 +333,24 @@ test('many keys that say when they were written are told in their order', async 
   });
   expect(results.map(({ entry }) => entry?.text())).toEqual(prefixes.map((_, n) => String(n)));
 });
+
+test('steps that change a value tell what it was before', async () => {
+  await using c = await testCluster();
+  const kv = c.client();
+  await kv.batch(['a', 'b', 'c', 'd'].map((put) => ({ put, value: '5' })));
+  const previous = true;
+  const { results } = await kv.txn({
+    success: [
+      { increment: 'a', previous },
+      { min: 'b', value: 3, previous },
+      { max: 'c', value: 3, previous },
+      { append: 'd', value: 'x', previous },
+      { increment: 'e', previous },
+    ],
+  });
+  expect(results.map((result) => result.previous?.text())).toEqual(['5', '5', '5', '5', undefined]);
+  expect(results.map(({ entry }) => entry?.text())).toEqual(['6', '3', '5', '5x', '1']);
+  const counted = await kv.increment('a', 2, { previous });
+  expect([counted.previous?.text(), counted.value]).toEqual(['6', 8]);
+  expect(await kv.increment('a')).not.toHaveProperty('previous');
+});

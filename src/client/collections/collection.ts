@@ -10,7 +10,6 @@ import type { Entry } from '../entry.js';
 import type { KeyRange } from '../key-order.js';
 import type { Keys, Watches } from '../kvorum.js';
 import type {
-  CallOptions,
   CountOptions,
   DeleteOptions,
   DeleteResult,
@@ -21,6 +20,7 @@ import type {
   RangeSelection,
   ReadOptions,
   WatchOptions,
+  WriteOptions,
 } from '../options.js';
 import { rangeStepOf } from '../transactions/operations.js';
 import type { RangeStep, TransactionScope } from '../transactions/types.js';
@@ -77,7 +77,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   async update(
     id: string,
     fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
-    options?: CallOptions,
+    options?: WriteOptions,
   ): Promise<CollectionEntry<Value> | undefined> {
     const key = this.#keyOf(id);
     check.updateFunctionOf(fn);

@@ -4,7 +4,6 @@
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type {
-  CallOptions,
   CountOptions,
   DeleteOptions,
   DeleteResult,
@@ -15,6 +14,7 @@ import type {
   RangeSelection,
   ReadOptions,
   WatchOptions,
+  WriteOptions,
 } from '../options.js';
 import type { LeasedStep, RangeStep, TransactionScope } from '../transactions/types.js';
 import type { LiveChanges, LiveView, Watch, WatchBatch } from '../watch/types.js';
@@ -55,7 +55,7 @@ export interface Collection<Value, Input = Value> {
   update(
     id: string,
     fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
-    options?: CallOptions,
+    options?: WriteOptions,
   ): Promise<CollectionEntry<Value> | undefined>;
   /** One value, or those of a range; `{ start: '' }`: all of the collection. */
   delete(

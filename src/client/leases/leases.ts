@@ -168,7 +168,7 @@ export class Leases {
     }
   }
 
-  async #revoke(leaseId: LeaseId, options: CallOptions): Promise<void> {
+  async #revoke(leaseId: LeaseId, options: WriteOptions): Promise<void> {
     try {
       await this.#calls.write({ kind: 'revokeLease', leaseId }, options);
     } catch (error) {

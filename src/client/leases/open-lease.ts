@@ -5,13 +5,13 @@ import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Moment } from '../engine/liveness.js';
 import type { Alarm } from '../engine/timer-queue.js';
-import type { CallOptions } from '../options.js';
+import type { CallOptions, WriteOptions } from '../options.js';
 import type { KeptLease, LeaseKeeper } from './keeper.js';
 import type { Lease } from './types.js';
 
 /** What a lease asks of the cluster. */
 export interface LeaseCalls {
-  revoke(id: LeaseId, options: CallOptions): Promise<void>;
+  revoke(id: LeaseId, options: WriteOptions): Promise<void>;
   keys(id: LeaseId, options: CallOptions): Promise<readonly string[]>;
   /** It is not kept any more. */
   ended(lease: OpenLease): void;
@@ -102,10 +102,18 @@ export class OpenLease implements Lease, KeptLease {
     return this.#calls.keys(this.id, options);
   }
 
-  async revoke(options: CallOptions = {}): Promise<void> {
-    // Whoever works under it stops first.
-    this.close(new KvorumError('LEASE_NOT_FOUND', `lease ${this.id} was revoked`));
-    if ((await this.refusal) === undefined) await this.#calls.revoke(this.id, options);
+  async revoke(options: WriteOptions = {}): Promise<void> {
+    const revoked = new KvorumError('LEASE_NOT_FOUND', `lease ${this.id} was revoked`);
+    // Whoever works under it stops first. Not with a guard: left unkept, it would end whatever that says.
+    if (options.guard === undefined) this.close(revoked);
+    try {
+      if ((await this.refusal) === undefined) await this.#calls.revoke(this.id, options);
+    } catch (error) {
+      const isRefused = KvorumError.is(error, 'GUARD_FAILED') || KvorumError.is(error, 'INVALID_ARGUMENT');
+      if (!isRefused) this.close(revoked);
+      throw error;
+    }
+    this.close(revoked);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,6 +1,6 @@
 // Leases as callers see them.
 
-import type { CallOptions, LeaseState } from '../options.js';
+import type { CallOptions, LeaseState, WriteOptions } from '../options.js';
 
 /**
  * A lease of this client, which keeps it alive until it is revoked or the client is closed. What is written
@@ -12,8 +12,11 @@ export interface Lease extends LeaseState, AsyncDisposable {
   /**
    * Ends the lease, and deletes its keys at one revision. One that has ended already is no error. Fails as
    * `put` does; then it ends by itself. `await using` does the same and never fails.
+   *
+   * With a `guard` the cluster is asked first and `signal` aborts afterwards: after GUARD_FAILED the lease is
+   * kept as before.
    */
-  revoke(options?: CallOptions): Promise<void>;
+  revoke(options?: WriteOptions): Promise<void>;
 }
 
 /** A lease of whichever client, as the cluster sees it. */

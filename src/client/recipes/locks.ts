@@ -48,6 +48,16 @@ export class Locks {
     return this.stand(wish, wish.mode, blockersOf(wish.name, wish.mode));
   }
 
+  async takeIfFree(wish: LockWish): Promise<Lock | undefined> {
+    try {
+      return await this.take({ ...wish, waitMs: 0 });
+    } catch (error) {
+      // A write that nobody answered is late too, under the name of its own operation.
+      if (KvorumError.is(error, 'TIMEOUT') && error.details['operation'] === 'lock') return undefined;
+      throw error;
+    }
+  }
+
   /**
    * `value`: of the key in line. `isAgain`: it has stood there before, and an outage is no reason to give up.
    */
@@ -105,6 +115,11 @@ export class Locks {
     };
     try {
       patience.endWith(lease.signal, lost);
+      if (waitMs === 0 && this.#turns.isTaken(line.key) && lease.isAlive) {
+        throw new KvorumError('TIMEOUT', `lock ${name}: another task with the same lease came first`, {
+          details: { operation: 'lock', name, waitMs },
+        });
+      }
       const awaited = this.#inLine(
         line,
         value,
@@ -246,7 +261,8 @@ export class OpenLock implements Lock {
     const isFirst = this.#release === undefined;
     // Whoever works under it stops first.
     this.#over(new KvorumError('ABORTED', `lock ${this.name} was released`));
-    this.#release ??= this.#own === undefined ? this.#line.leave(this.token) : this.#own.revoke(options);
+    const time = { timeoutMs: options.timeoutMs, signal: options.signal };
+    this.#release ??= this.#own === undefined ? this.#line.leave(this.token) : this.#own.revoke(time);
     if (isFirst) this.#release.then(this.#left, this.#left);
     const patience = new Patience();
     const { timeoutMs = defaultReleaseMs, signal } = options;

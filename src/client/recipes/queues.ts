@@ -163,8 +163,17 @@ class OpenJob implements Job {
   }
 
   async done(options: WriteOptions = {}): Promise<void> {
-    const { keyText } = this.entry;
-    await this.#kv.txn({ success: [{ delete: keyText }, { delete: this.key }] }, { guard: this, ...options });
+    const { key, token } = this;
+    // A write has one guard. Where that is the caller's, the claim must hold all the same.
+    const { succeeded } = await this.#kv.txn(
+      {
+        compare: [{ key, createRevision: token }],
+        success: [{ delete: this.entry.keyText }, { delete: key }],
+      },
+      { ...options, guard: options.guard ?? this },
+    );
+    if (!succeeded)
+      throw new KvorumError('GUARD_FAILED', 'the claim of the job is lost; nothing was changed');
     this.#isOver = true;
   }
 

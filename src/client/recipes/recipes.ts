@@ -16,6 +16,7 @@ import type {
   LockOptions,
   QueueOptions,
   TakeOptions,
+  TryLockOptions,
 } from '../options.js';
 import { awaitParties } from './barriers.js';
 import { lead, leaders } from './elections.js';
@@ -40,6 +41,10 @@ export class Recipes {
 
   async lock(name: string, options: LockOptions): Promise<Lock> {
     return this.#locks.take(lockWishOf(name, check.optionsOf(options, 'lock')));
+  }
+
+  async tryLock(name: string, options: TryLockOptions): Promise<Lock | undefined> {
+    return this.#locks.takeIfFree(lockWishOf(name, check.optionsOf(options, 'tryLock')));
   }
 
   async withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions): Promise<T> {

@@ -6,6 +6,10 @@ export class Turns {
   /** Of each name that somebody has, those who wait for it. */
   readonly #lines = new Map<string, (() => void)[]>();
 
+  isTaken(name: string): boolean {
+    return this.#lines.has(name);
+  }
+
   /** Resolves when it is the caller's turn, which lasts until `leave`. */
   async take(name: string, patience: Patience): Promise<void> {
     const line = this.#lines.get(name);

@@ -83,10 +83,10 @@ const stepNames = namesOf<AnyStep>({
 const stepKinds = {
   put: ['value', 'previous', 'lease'],
   delete: ['previous'],
-  increment: ['by'],
-  min: ['value'],
-  max: ['value'],
-  append: ['value'],
+  increment: ['by', 'previous'],
+  min: ['value', 'previous'],
+  max: ['value', 'previous'],
+  append: ['value', 'previous'],
   putStamped: ['value', 'lease'],
   get: [],
   range: [],
@@ -223,7 +223,7 @@ function stepOf(given: unknown, name: string): Operation[] {
   }
   const operation = operationOf(step, kind, name);
   if (!check.flagOf(step.previous, `previous in ${name}`)) return [operation];
-  if (operation.kind !== 'put' && operation.kind !== 'delete') {
+  if (operation.kind !== 'put' && operation.kind !== 'delete' && operation.kind !== 'mutate') {
     throw check.invalid(`${name} has previous, which is for a single key`);
   }
   const before: Operation = { kind: 'get', key: operation.key };

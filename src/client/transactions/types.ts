@@ -55,24 +55,32 @@ export interface IncrementStep {
   readonly increment: BytesLike;
   /** An integer; below 0 to subtract. Default 1. */
   readonly by?: number | bigint | undefined;
+  /** Tell what the key was before. Default false. */
+  readonly previous?: boolean | undefined;
 }
 
 /** Keeps the smaller number; a key that does not exist gets it. */
 export interface MinStep {
   readonly min: BytesLike;
   readonly value: number | bigint;
+  /** Tell what the key was before. Default false. */
+  readonly previous?: boolean | undefined;
 }
 
 /** As `MinStep`, with the larger number. */
 export interface MaxStep {
   readonly max: BytesLike;
   readonly value: number | bigint;
+  /** Tell what the key was before. Default false. */
+  readonly previous?: boolean | undefined;
 }
 
 /** Adds bytes at the end of a value, which may have up to 1 MiB then. */
 export interface AppendStep {
   readonly append: BytesLike;
   readonly value: BytesLike;
+  /** Tell what the key was before. Default false. */
+  readonly previous?: boolean | undefined;
 }
 
 /**
@@ -122,7 +130,7 @@ export interface StepResult {
    * then.
    */
   readonly entry?: Entry | undefined;
-  /** Of a put or delete with `previous`; `undefined`: the key did not exist. */
+  /** Of a step with `previous`; `undefined`: the key did not exist. */
   readonly previous?: Entry | undefined;
   /** Of a range. */
   readonly entries?: readonly Entry[];
@@ -151,6 +159,8 @@ export interface IncrementResult {
   /** The number as it is now; exact up to 2^53, beyond that the text of `entry` is. */
   readonly value: number;
   readonly entry: Entry;
+  /** With the option `previous`: the key before; `undefined`: it did not exist. */
+  readonly previous?: Entry | undefined;
 }
 
 export interface BatchResult {
