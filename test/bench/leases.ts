@@ -1,15 +1,18 @@
 // npm run bench:leases: what leases and locks cost, on this machine.
 //
-//   npm run bench:leases -- [locks] [line] [kept] [--leases 10000] [--ttl 10] [--seconds 10]
+//   npm run bench:leases -- [locks] [line] [kept] [collections]
+//                           [--leases 10000] [--ttl 10] [--seconds 10] [--hold 300]
 //
 // locks: how long a lock and its release take, in puts, with a lease of its own and with one that is there.
 // line: 100 contenders for one lock, and how long each hand-over takes, in puts. kept: the rate of puts and
 // the memory of the nodes while so many leases of so many seconds are kept alive, and how many of them are
-// lost.
+// lost; under load for `--hold` seconds, where that shall be longer than the `--seconds` before and after.
+// collections: puts through a zod schema of five fields, beside bare puts of the same values as JSON.
 
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { z } from 'zod';
 import { localProcesses, memoryOf, ProcessorMeter, type NodeProcess } from '../../src/cli/bench/processes.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { endAll, onEnd, startCluster } from '../e2e/processes.js';
@@ -20,11 +23,13 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     seconds: { type: 'string', default: '10' },
+    hold: { type: 'string' },
     leases: { type: 'string', default: '10000' },
     ttl: { type: 'string', default: '10' },
   },
 });
 const seconds = Number(values.seconds);
+const holdSeconds = Number(values.hold ?? seconds);
 const leaseCount = Number(values.leases);
 const ttlMs = Number(values.ttl) * 1_000;
 const mebibyte = 1_048_576;
@@ -101,15 +106,19 @@ async function line({ client, endpoints }: Bench): Promise<void> {
 }
 
 /** As many puts as the cluster takes from 64 callers; per second, and what each costs. */
-async function putRate({ client, nodes }: Bench): Promise<readonly [number, number]> {
+async function putRate(
+  { client, nodes }: Bench,
+  forSeconds = seconds,
+  put = (id: string): Promise<unknown> => client.put(`load/${id}`, 'value'),
+): Promise<readonly [number, number]> {
   const meter = new ProcessorMeter(nodes);
-  const endMs = performance.now() + seconds * 1_000;
+  const endMs = performance.now() + forSeconds * 1_000;
   let written = 0;
   const one = async (caller: number): Promise<void> => {
-    while (performance.now() < endMs) await client.put(`load/${caller}/${written++ % 1_000}`, 'value');
+    while (performance.now() < endMs) await put(`${caller}/${written++ % 1_000}`);
   };
   await Promise.all(Array.from({ length: 64 }, (_, caller) => one(caller)));
-  return [written / seconds, meter.read(written).processorMicroseconds];
+  return [written / forSeconds, meter.read(written).processorMicroseconds];
 }
 
 async function kept(bench: Bench): Promise<void> {
@@ -134,7 +143,7 @@ async function kept(bench: Bench): Promise<void> {
   );
   keeper.send('figures');
   await answer();
-  const during = await putRate(bench);
+  const during = await putRate(bench, holdSeconds);
   keeper.send('figures');
   const { lost, processorMicroseconds } = (await answer()) as LeaseFigures;
   keeper.disconnect();
@@ -143,14 +152,42 @@ async function kept(bench: Bench): Promise<void> {
   const told = ([rate, cost]: readonly [number, number]): string => `${Math.round(rate)}/s at ${cost} µs`;
   const part = (200 * during[0]) / (before[0] + after[0]);
   console.log(
-    `${leaseCount} leases of ${ttlMs / 1_000} s, ${lost} lost: puts ${told(before)} before, ` +
+    `${leaseCount} leases of ${ttlMs / 1_000} s for ${holdSeconds} s, ${lost} lost: ` +
+      `puts ${told(before)} before, ` +
       `${told(during)} during (${part.toFixed(0)} %), ${told(after)} after; nodes grow by ` +
       `${grown.map((bytes) => Math.round(bytes / mebibyte)).join(', ')} MiB; who keeps them takes ` +
-      `${((100 * processorMicroseconds) / 1e6 / seconds).toFixed(0)} % of a processor`,
+      `${((100 * processorMicroseconds) / 1e6 / holdSeconds).toFixed(0)} % of a processor`,
   );
 }
 
-const parts = { locks, line, kept } as const;
+async function collections(bench: Bench): Promise<void> {
+  const { client } = bench;
+  const schema = z.object({
+    name: z.string(),
+    mail: z.string(),
+    age: z.number().int(),
+    isActive: z.boolean(),
+    roles: z.array(z.string()),
+  });
+  const users = client.collection('users/', schema);
+  const user = { name: 'Ada', mail: 'ada@example.org', age: 36, isActive: true, roles: ['admin'] };
+  const bare = { put: (id: string) => client.put(`users/${id}`, JSON.stringify(user)), rate: 0 };
+  const typed = { put: (id: string) => users.put(id, user), rate: 0 };
+  const rounds = 10;
+  // In turns, each as often first as second; those below 0 are for V8 to compile what is measured.
+  for (let round = -2; round < rounds; round++) {
+    for (const way of round % 2 === 0 ? [bare, typed] : [typed, bare]) {
+      const [rate] = await putRate(bench, seconds / rounds, way.put);
+      if (round >= 0) way.rate += rate / rounds;
+    }
+  }
+  console.log(
+    `bare puts ${Math.round(bare.rate)}/s, through a collection ${Math.round(typed.rate)}/s: ` +
+      `each takes ${(100 * (bare.rate / typed.rate - 1)).toFixed(1)} % longer`,
+  );
+}
+
+const parts = { locks, line, kept, collections } as const;
 const chosen = Object.entries(parts).filter(
   ([name]) => positionals.length === 0 || positionals.includes(name),
 );

@@ -116,7 +116,53 @@ async function clientOf(build: string, endpoints: readonly string[]): Promise<Kv
   return client;
 }
 
-const txn = { success: [{ put: 'new', value: '1' }] } as const;
+/** Something that is taken from a format level on. */
+interface Probe {
+  readonly name: string;
+  readonly level: number;
+  readonly ask: (kv: KvorumClient) => Promise<unknown>;
+  /** How it fails where it is known: it names a lease or a lock that is not there. */
+  readonly code?: string;
+}
+
+const probes: readonly Probe[] = [
+  {
+    name: 'txn',
+    level: commandLevels.transaction,
+    ask: (kv) => kv.txn({ success: [{ put: 'new', value: '1' }] }),
+  },
+  { name: 'compact', level: commandLevels.compact, ask: (kv) => kv.compact(1) },
+  { name: 'grantLease', level: commandLevels.grantLease, ask: (kv) => kv.grantLease({ ttlMs: 1_000 }) },
+  {
+    name: 'keepLease',
+    level: commandLevels.keepLeases,
+    ask: (kv) => kv.keepLease(7),
+    code: 'LEASE_NOT_FOUND',
+  },
+  {
+    name: 'revokeLease',
+    level: commandLevels.revokeLease,
+    ask: (kv) => kv.revokeLease(7),
+    code: 'LEASE_NOT_FOUND',
+  },
+  {
+    name: 'put under a lease',
+    level: commandLevels.putWithLease,
+    ask: (kv) => kv.put('new', '1', { lease: 7 }),
+    code: 'LEASE_NOT_FOUND',
+  },
+  {
+    name: 'guard',
+    level: commandLevels.guard,
+    ask: (kv) => kv.put('new', '1', { guard: { key: 'none', token: 1 } }),
+    code: 'GUARD_FAILED',
+  },
+  {
+    name: 'lock',
+    level: commandLevels.guard,
+    ask: (kv) => kv.withLock('lock', (guard) => kv.put('new', '1', { guard })),
+  },
+];
 const isUnsupported = (error: unknown): boolean => KvorumError.is(error, 'UNSUPPORTED');
 
 try {
@@ -129,6 +175,7 @@ try {
   const kv = await clientOf(today, endpoints);
   await untilWhole(kv, 3);
   const { formatLevel } = (await kv.status()).nodes[0] ?? {};
+  const lacking = probes.filter(({ level }) => level > (formatLevel ?? 0));
   const counters = [
     new Counter(old, 'counted by the earlier client'),
     new Counter(kv, "counted by today's client"),
@@ -138,8 +185,7 @@ try {
     await cluster.replace(id, today);
     await untilWhole(kv, 3);
     console.log(`${id} is of today`);
-    // The only thing asked here that the earlier version may not know.
-    if ((formatLevel ?? 0) < commandLevels.transaction) await assert.rejects(kv.txn(txn), isUnsupported);
+    for (const { name, ask } of lacking) await assert.rejects(ask(kv), isUnsupported, `${name} is refused`);
   }
   await cluster.replace('n1', earlier);
   await untilWhole(kv, 3);
@@ -151,8 +197,10 @@ try {
   const level = Math.min(...nodes.map((node) => node.formatLevelMax ?? 0));
   assert.ok(level > (formatLevel ?? 0), `both versions know no more than format level ${level}`);
   await kv.raiseFormat(level);
-  await kv.txn(txn);
-  console.log(`raised from format level ${formatLevel} to ${level}: transactions are taken`);
+  for (const { ask, code } of probes)
+    await (code === undefined ? ask(kv) : assert.rejects(ask(kv), { code }));
+  const names = lacking.map(({ name }) => name).join(', ') || 'none of what is asked here';
+  console.log(`raised from format level ${formatLevel} to ${level}; refused before, taken now: ${names}`);
   for (const counter of counters) await counter.stop();
 
   await cluster.stop('n2');
