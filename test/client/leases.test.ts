@@ -79,7 +79,7 @@ describe('a lease', () => {
       expect(lease.remainingMs).toBeLessThan(ttlMs - (cluster.now - sentAfterMs - 500));
     }));
 
-  test('outlives changes of the leader, and a dead one by at most a second and the time without one', () =>
+  test('outlives changes of the leader, and a dead one by at most a second for each', () =>
     withCluster(async (kv, cluster) => {
       const other = cluster.client({ name: 'other' });
       const [kept, lost] = [await kv.lease({ ttlMs: 3_000 }), await other.lease({ ttlMs: 3_000 })];
@@ -198,4 +198,93 @@ test('a key with a time of its own goes after it, and never before', () =>
     expect(lifeMs).toBeGreaterThanOrEqual(ttlMs - 50);
     expect(cluster.now - wroteAtMs).toBeLessThan(ttlMs * 1.05 + 1_500);
     expect(await kv.count()).toBe(0);
+  }));
+
+test.each([
+  { changes: 0, isBusy: false, lateMsMax: 1_000 },
+  { changes: 3, isBusy: true, lateMsMax: 1_000 },
+  // Where nobody writes, each leader takes up to a second with it; and the end is looked for by heartbeats.
+  { changes: 1, isBusy: false, lateMsMax: 1_150 },
+  { changes: 3, isBusy: false, lateMsMax: 3_150 },
+])('a lease ends soon after its time and that without a leader (etcd#17132): %o', async (how) => {
+  const ttlMs = 4_000;
+  for (const [seed, leadsMs] of [500, 990, 1_100].entries()) {
+    await withCluster(async (kv, c) => {
+      await kv.get('a');
+      const askedMs = c.now;
+      const lease = await kv.grantLease({ ttlMs });
+      const grantedMs = c.now;
+      await kv.put('a', '', { lease });
+      let withoutMs = 0;
+      for (let change = 0; change < how.changes; change++) {
+        for (const untilMs = c.now + leadsMs; c.now < untilMs;) {
+          if (how.isBusy) await kv.put('b', '');
+          await c.advance(Math.max(1, Math.min(100, untilMs - c.now)));
+        }
+        const [leader, killedMs] = [c.leader, c.now];
+        c.kill(leader);
+        await c.waitFor(() => c.leader);
+        withoutMs += c.now - killedMs;
+        c.restart(leader);
+      }
+      await lifeOf(kv, c, 'a');
+      expect(c.now - askedMs).toBeGreaterThanOrEqual(ttlMs);
+      expect(c.now - grantedMs - ttlMs - withoutMs).toBeLessThanOrEqual(how.lateMsMax);
+    }, seed);
+  }
+});
+
+test('a leader that stood still for longer than leases live ends none when it is back (etcd#15247)', () =>
+  withCluster(async (kv, c) => {
+    const ttlMs = 10_000;
+    const lease = await kv.lease({ ttlMs });
+    const { revision } = await kv.put('a', '', { lease });
+    for (let round = 0; round < 2; round++) {
+      const old = c.leader;
+      c.pause(old);
+      await c.advance(2 * ttlMs);
+      expect(c.status(old).role).toBe('leader');
+      // It hears nothing of its successor, and can still tell the others what it takes for due.
+      for (const node of nodes) if (node !== old) c.cut(node, old ?? '');
+      c.resume(old);
+      await c.advance(1_000);
+      c.heal();
+      await c.waitFor(() => c.isReady);
+      expect(await kv.getWithRevision('a')).toMatchObject({ revision, entry: { leaseId: lease.id } });
+      expect(lease.isAlive).toBe(true);
+    }
+  }));
+
+test('a lease with as many keys as it may have takes no further one, and names its limit', () =>
+  withCluster(async (kv) => {
+    const lease = await kv.grantLease({ ttlMs: 60_000 });
+    for (let part = 0; part < 10; part++) {
+      await kv.batch(Array.from({ length: 1_000 }, (_, i) => ({ put: `${part}/${i}`, value: '', lease })));
+    }
+    const steps = [
+      { put: 'plain', value: '' },
+      { put: 'more', value: '', lease },
+    ];
+    for (const write of [() => kv.put('more', '', { lease }), () => kv.batch(steps)]) {
+      const error = await errorOf(write());
+      expect(error).toMatchObject({ code: 'LEASE_LIMIT', outcome: 'none' });
+      expect(error.message).toMatch('10000 keys');
+    }
+    expect(await kv.get('plain')).toBeUndefined();
+    await kv.put('0/0', 'one of its own', { lease });
+    await kv.delete('0/0');
+    await kv.put('more', '', { lease });
+  }));
+
+test('wall clocks that are days apart end no lease, and leave the replicas equal (nomad#13725)', () =>
+  withCluster(async (kv, c) => {
+    const lease = await kv.grantLease({ ttlMs: 5_000 });
+    await kv.put('a', '', { lease });
+    for (const [at, node] of nodes.entries()) {
+      (c.processOf(node) ?? expect.fail('it runs')).wallOffsetMs += (2 * at - 1) * 86_400_000;
+    }
+    await kv.put('b', '');
+    const lifeMs = await lifeOf(kv, c, 'a');
+    expect(lifeMs).toBeGreaterThan(4_900);
+    expect(lifeMs).toBeLessThan(6_000);
   }));

@@ -2,8 +2,9 @@
 // go on without it, and when it is back it can break nothing.
 
 import { expect, test } from 'vitest';
-import { KvorumError, type KvorumClient, type Term } from '../../src/client/index.js';
+import { KvorumError, type KvorumClient, type LockOptions, type Term } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { errorOf } from '../sim/test-cluster-bench.js';
 
 const ttlMs = 1_000;
 
@@ -13,23 +14,29 @@ const ttlMs = 1_000;
  */
 interface Recipe {
   readonly name: string;
+  /** Of a semaphore: the other client takes them all. */
+  readonly places?: number;
   run(kv: KvorumClient, c: TestCluster): Promise<unknown>;
 }
 
+function writesTwice(options: LockOptions): Recipe['run'] {
+  return async (kv, c) => {
+    await kv.withLock(
+      'jobs',
+      async (lock) => {
+        await kv.put('state', `${lock.token}`, { guard: lock });
+        await c.advance(3);
+        await kv.put('state', `${lock.token}`, { guard: lock });
+      },
+      { ttlMs, ...options },
+    );
+  };
+}
+
 const recipes: readonly Recipe[] = [
-  {
-    name: 'a lock',
-    run: (kv, c) =>
-      kv.withLock(
-        'jobs',
-        async (lock) => {
-          await kv.put('state', `${lock.token}`, { guard: lock });
-          await c.advance(3);
-          await kv.put('state', `${lock.token}`, { guard: lock });
-        },
-        { ttlMs },
-      ),
-  },
+  { name: 'a lock', run: writesTwice({}) },
+  { name: 'a shared lock', run: writesTwice({ shared: true }) },
+  { name: 'a semaphore', places: 2, run: writesTwice({ places: 2 }) },
   {
     name: 'a lock by a lease of its client',
     run: async (kv) => {
@@ -57,7 +64,7 @@ const recipes: readonly Recipe[] = [
 /** Steps take some milliseconds each: sooner or later each of them is met. */
 const pausedAfterMs = Array.from({ length: 24 }, (_, i) => 1.5 * i);
 
-test.each(recipes)('$name may stand still at any moment', async ({ run }) => {
+test.each(recipes)('$name may stand still at any moment', async ({ run, places }) => {
   let overtaken = 0;
   for (const [seed, afterMs] of pausedAfterMs.entries()) {
     await using c = await testCluster({ nodes: 3, seed });
@@ -66,13 +73,15 @@ test.each(recipes)('$name may stand still at any moment', async ({ run }) => {
     const running = run(slow, c).catch((error: unknown) => error);
     await c.advance(afterMs);
     c.pause('slow');
-    const lock = await kv.lock('jobs', { ttlMs });
+    const beside = places === undefined ? undefined : await kv.lock('jobs', { ttlMs, places });
+    const lock = await kv.lock('jobs', { ttlMs, places });
     await kv.put('state', `${lock.token}`, { guard: lock });
     await c.advance(3 * ttlMs);
     c.resume('slow');
     await c.advance(50);
     expect((await kv.get('state'))?.text(), `paused after ${afterMs} ms`).toBe(`${lock.token}`);
     await lock.release();
+    await beside?.release();
     const ended = await running;
     if (KvorumError.is(ended)) {
       // What it did under its lock came too late, or its lease was over before it had one.
@@ -89,4 +98,81 @@ test.each(recipes)('$name may stand still at any moment', async ({ run }) => {
   }
   expect(overtaken).toBeGreaterThan(0);
   expect(overtaken).toBeLessThan(pausedAfterMs.length);
+});
+
+interface Story {
+  readonly c: TestCluster;
+  readonly slow: KvorumClient;
+  readonly kv: KvorumClient;
+  /** Stops the slow one in what it has begun, and leaves it so. `ending`: a code, or `done`. */
+  readonly stop: (begun: Promise<unknown>) => Promise<{ readonly ending: Promise<string> }>;
+}
+
+/** Runs the story for each moment, and gives the different ways in which it ended. */
+async function atEachMoment(run: (story: Story) => Promise<string>): Promise<string[]> {
+  const ends = new Set<string>();
+  for (const [seed, afterMs] of pausedAfterMs.entries()) {
+    await using c = await testCluster({ nodes: 3, seed });
+    const [slow, kv] = [c.client({ name: 'slow' }), c.client({ name: 'quick' })];
+    await Promise.all([slow.get('state'), kv.get('state')]);
+    const stop: Story['stop'] = async (begun) => {
+      const ending = begun.then(
+        () => 'done',
+        async () => (await errorOf(begun)).code,
+      );
+      await c.advance(afterMs);
+      c.pause('slow');
+      await c.advance(3 * ttlMs);
+      return { ending };
+    };
+    ends.add(await run({ c, slow, kv, stop }));
+    await c.waitFor(async () => (await kv.leases()).length === 0);
+    expect(await kv.count({ prefix: 'jobs/' }), `paused after ${afterMs} ms`).toBe(0);
+    c.check();
+  }
+  return [...ends].sort();
+}
+
+test('who stands still at a barrier does not count, and does not pass it alone', async () => {
+  const options = { parties: 2, ttlMs };
+  const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
+    const { ending } = await stop(slow.barrier('jobs', { ...options, waitMs: 4 * ttlMs }));
+    expect((await errorOf(kv.barrier('jobs', { ...options, waitMs: 100 }))).code).toBe('TIMEOUT');
+    c.resume('slow');
+    return ending;
+  });
+  expect(ends).toEqual(['LEASE_NOT_FOUND', 'TIMEOUT']);
+});
+
+test('the job of a worker that stands still is done by exactly one', async () => {
+  const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
+    await using queue = kv.queue('jobs', { ttlMs });
+    await queue.push('job');
+    const work = async (): Promise<void> => {
+      await using own = slow.queue('jobs', { ttlMs });
+      await (await own.take({ waitMs: 4 * ttlMs })).done();
+    };
+    const { ending } = await stop(work());
+    const job = await queue.take({ waitMs: 100 }).catch(() => undefined);
+    c.resume('slow');
+    const end = await ending;
+    expect(end === 'done', end).toBe(job === undefined);
+    await job?.done();
+    return end;
+  });
+  expect(ends).toEqual(['GUARD_FAILED', 'TIMEOUT', 'done']);
+});
+
+test('what is kept by one who stands still goes, and is there again when he is', async () => {
+  const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
+    const keeping = slow.keep((lease) => slow.put('jobs/slow', '', { lease }), { ttlMs });
+    const { ending } = await stop(keeping);
+    expect(await kv.get('jobs/slow')).toBeUndefined();
+    c.resume('slow');
+    await using registration = await keeping;
+    await c.waitFor(() => registration.lease?.isAlive);
+    expect((await kv.get('jobs/slow'))?.leaseId).toBe(registration.lease?.id);
+    return await ending;
+  });
+  expect(ends).toEqual(['done']);
 });

@@ -97,6 +97,15 @@ export const leaseMutants: readonly Mutant[] = [
     ],
   },
   {
+    id: 'G6',
+    name: 'a holder believes its monotonic clock alone',
+    test: {
+      file: 'test/client/fences.test.ts',
+      name: 'a holder whose clock was suspended with it writes nothing more (Jepsen, etcd 3.4.3)',
+    },
+    edits: [{ file: 'client/engine/liveness.ts', find: ', clock.wallMs() - since.wallMs)', replace: ')' }],
+  },
+  {
     id: 'G1',
     name: 'a guard asks whether somebody holds the lock, not who',
     test: {
@@ -123,6 +132,53 @@ export const leaseMutants: readonly Mutant[] = [
         file: executor,
         find: 'if (guard === undefined) return true;',
         replace: 'if (guard !== null) return true;',
+      },
+    ],
+  },
+  {
+    id: 'G3',
+    name: 'tokens begin anew when a lock was free',
+    test: {
+      file: 'test/client/fences.test.ts',
+      name: 'a token is larger than those before, also when the lock was free in between',
+    },
+    edits: [
+      {
+        file: line,
+        find: 'if (isAlone) return { token: revision,',
+        replace: 'if (isAlone) return { token: 1,',
+      },
+    ],
+  },
+  {
+    id: 'G4',
+    name: 'a token belongs to the holder, not to its term',
+    test: {
+      file: 'test/client/fences.test.ts',
+      name: 'who has a lock again has another token, and the earlier one guards nothing',
+    },
+    edits: [
+      {
+        file: 'client/recipes/locks.ts',
+        find: 'this.token = held.token;',
+        replace: 'this.token = (held.lease as { token?: number }).token ??= held.token;',
+      },
+    ],
+  },
+  {
+    id: 'G5',
+    name: 'a guard is looked at first, and the write done afterwards',
+    test: {
+      file: 'test/client/fences.test.ts',
+      name: 'no guarded write comes behind the end of its lock, however close the two are',
+    },
+    edits: [
+      {
+        file: 'client/client.ts',
+        find: 'if (guard === undefined) return written(',
+        replace:
+          'if (guard === undefined || (await this.get(guard.key))?.createRevision === guard.createRevision)' +
+          ' return written(',
       },
     ],
   },

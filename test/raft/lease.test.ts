@@ -113,6 +113,26 @@ describe('a leader', () => {
     expect(readsAtOnce(cluster)).toBe(false);
   });
 
+  test('lets no read share a round that was acknowledged before it handed over (tikv#4688)', () => {
+    const cluster = led();
+    const late: Message[] = [];
+    cluster.passes = (message) => {
+      if (message.to === 'n1' && message.term === 1) late.push(message);
+      return message.to !== 'n1';
+    };
+    cluster.step('n1', { kind: 'readIndex', requestId: ++lastRequestId, mayUseLease: false });
+    const early = lastRequestId;
+    cluster.stabilize();
+    cluster.step('n1', { kind: 'transferLeadership', to: 'n2' });
+    cluster.stabilize();
+    expect([cluster.raft('n1').role, cluster.raft('n2').role]).toEqual(['leader', 'leader']);
+    expect(readsAtOnce(cluster)).toBe(false);
+    const answered = late
+      .splice(0)
+      .flatMap((message) => cluster.step('n1', { kind: 'message', message }).reads);
+    expect(answered.map(({ requestId }) => requestId)).toEqual([early]);
+  });
+
   test('has none before it has committed in its term', () => {
     const cluster = new VirtualCluster({ voters, leaderLease: true });
     cluster.passes = ({ kind }) => kind !== 'appendEntries';

@@ -41,7 +41,7 @@ describe('a lease', () => {
     expect(guard.isHeld()).toBe(true);
   });
 
-  test('is not held while the clock stands still, however often it is looked at', () => {
+  test('is not held while the clock stands still, however often it is looked at (tikv#964)', () => {
     const { guard, pass } = world();
     let heldMs = 0;
     for (let ms = 0; ms < 5_000; ms++) {

@@ -85,3 +85,31 @@ test('after a failover a client sees what it has written, and reads on', async (
     c.restart(former);
   }
 });
+
+test('a leader that stood still within a read shows no later one the past (etcd#20418)', async () => {
+  await using c = await testCluster();
+  const writer = c.client();
+  for (let step = 0; step < 12; step++) {
+    const name = `reader${step}`;
+    const reader = c.client({ name });
+    await reader.put('a', 'old');
+    const old = c.leader;
+    const others = c.nodes.filter((node) => node !== old);
+    c.partition([name], others);
+    const early = reader.get('a');
+    await c.advance(step / 4);
+    c.pause(old);
+    await writer.put('a', 'new');
+    // It finds this one beside the acknowledgements for the early one.
+    const late = reader.get('a');
+    await c.advance(5);
+    c.resume(old);
+    await c.advance(50);
+    c.heal();
+    expect((await late)?.text()).toBe('new');
+    await early;
+    await reader.close();
+    await c.waitFor(() => c.isReady);
+  }
+  c.check();
+});

@@ -273,6 +273,11 @@ export class TestCluster implements AsyncDisposable {
     return this.#members.machines;
   }
 
+  /** @internal For kvorum's own tests, which do things to the clocks of a client or a node. */
+  processOf(host: string): VirtualProcess | undefined {
+    return this.#processes.get(host) ?? this.#machine(host).process;
+  }
+
   /**
    * Settles as `work` does, for which no virtual time passes, whoever waits for the cluster meanwhile.
    * @internal

@@ -1,0 +1,83 @@
+// Money moves between accounts while nodes fail and are cut off: whoever looks finds the same total, no
+// account is overdrawn, and each holds what the receipts say. KVORUM_SEEDS: how many seeds; KVORUM_SEED: one.
+
+import { expect, test } from 'vitest';
+import { Prng } from '../../src/base/prng.js';
+import { KvorumError, type Kvorum } from '../../src/client/index.js';
+import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { torment } from './torment.js';
+
+const { KVORUM_SEED: only, KVORUM_SEEDS: count = 3 } = process.env;
+const seeds = only === undefined ? Array.from({ length: Number(count) }, (_, i) => i + 1) : [Number(only)];
+const accounts = ['accounts/a', 'accounts/b', 'accounts/c', 'accounts/d'];
+const opening = 100;
+
+/** Gives whether there was enough. The receipt says what each account got. */
+function transfer(kv: Kvorum, random: Prng, receipt: string): Promise<boolean> {
+  const from = random.pick(accounts);
+  const to = random.pick(accounts.filter((account) => account !== from));
+  const amount = random.integer(1, 60);
+  return kv.transact(async (tx) => {
+    const left = Number((await tx.get(from))?.text()) - amount;
+    if (left < 0) return false;
+    tx.put(from, `${left}`);
+    tx.put(to, `${Number((await tx.get(to))?.text()) + amount}`);
+    tx.put(receipt, JSON.stringify({ [from]: -amount, [to]: amount }));
+    return true;
+  });
+}
+
+/** Key by key, so that only the transaction makes them of one moment. */
+async function audit(kv: Kvorum): Promise<void> {
+  const balances = await kv.transact(async (tx) => {
+    const found: number[] = [];
+    for (const account of accounts) found.push(Number((await tx.get(account))?.text()));
+    return found;
+  });
+  expect(balances.reduce((sum, balance) => sum + balance)).toBe(opening * accounts.length);
+  expect(Math.min(...balances)).toBeGreaterThanOrEqual(0);
+}
+
+/** `told`: of each receipt whether it must be there, where that is known. */
+async function work(c: TestCluster, id: number, untilMs: number, told: Map<string, boolean>): Promise<void> {
+  const random = new Prng(10 * c.seed + id);
+  const kv = c.client({ name: `c${id}`, timeoutMs: random.pick([100, 1_000, 5_000]) });
+  for (let turn = 0; c.now < untilMs; turn++) {
+    const receipt = `receipts/${id}/${turn}`;
+    try {
+      if (random.chance(0.25)) await audit(kv);
+      else told.set(receipt, await transfer(kv, random, receipt));
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      if (error.outcome !== 'unknown') told.set(receipt, error.outcome === 'applied');
+    }
+    await c.advance(random.integer(1, 60));
+  }
+}
+
+test.each(seeds)('transfers keep their total while nodes fail: seed %i', async (seed) => {
+  await using c = await testCluster({ nodes: 3, seed });
+  const kv = c.client({ name: 'bank' });
+  await kv.batch(accounts.map((put) => ({ put, value: `${opening}` })));
+  const untilMs = c.now + 6_000;
+  const told = new Map<string, boolean>();
+  await Promise.all([
+    torment(c, new Prng(seed), untilMs),
+    ...[1, 2, 3, 4].map((id) => work(c, id, untilMs, told)),
+  ]);
+  await c.waitFor(() => c.isReady);
+  // At one revision: a transfer that was given up may still arrive.
+  const entries = await kv.range().all();
+  const found = new Map(entries.map((entry) => [entry.keyText, entry.text()]));
+  expect([...told].filter(([receipt, isDone]) => found.has(receipt) !== isDone)).toEqual([]);
+  const receipts = entries
+    .slice(accounts.length)
+    .map((one) => JSON.parse(one.text()) as Record<string, number>);
+  expect(receipts.length).toBeGreaterThan(0);
+  for (const account of accounts) {
+    expect(Number(found.get(account))).toBe(
+      receipts.reduce((sum, got) => sum + (got[account] ?? 0), opening),
+    );
+  }
+  c.check();
+});
