@@ -15,6 +15,7 @@
 
 import { joinWords, writeByteString, writeWord } from '../base/bytes.js';
 import { kvLimits } from '../kv/commands.js';
+import type { HistoryPlace } from '../kv/records/schema.js';
 import type { SavedVersion } from '../kv/saved/types.js';
 import type { Moment } from '../kv/tables/moments.js';
 
@@ -67,37 +68,80 @@ function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
   return next + writtenBytes + value.length;
 }
 
-/** The versions, their values as views into the body; or what is wrong with them in words. */
-export function decodeVersions(body: Buffer): SavedVersion[] | string {
-  const versions: SavedVersion[] = [];
-  let at = 0;
-  while (at < body.length) {
-    if (at + headBytes > body.length) return 'it ends within a version';
-    const version = readVersion(body, at);
-    if (typeof version === 'string') return version;
-    versions.push(version);
-    at += versionBytes(version);
-  }
-  return versions;
+/** How far the versions of a backup have come. */
+export interface VersionsRead {
+  /** Of the last one. */
+  readonly place: HistoryPlace;
+  readonly totals: BackupTotals;
 }
 
-function readVersion(body: Buffer, at: number): SavedVersion | string {
-  const revision = readNumber(body, at);
-  const sub = body.readUInt32BE(at + 8);
+/**
+ * Whether the body is whole versions that follow on those before, through `revisionMax` at most: how far they
+ * come, or what is wrong with them in words. Makes nothing for a version, since most readers need none.
+ */
+export function checkVersions(
+  body: Buffer,
+  before: VersionsRead,
+  revisionMax: number,
+): VersionsRead | string {
+  let { revision: last, sub: lastSub } = before.place;
+  let { versions, deletions, bytes } = before.totals;
+  for (let at = 0; at < body.length;) {
+    const end = endOfVersion(body, at);
+    if (typeof end === 'string') return end;
+    const revision = readNumber(body, at);
+    const sub = body.readUInt32BE(at + 8);
+    const follows = revision > last || (revision === last && sub > lastSub);
+    if (!follows || revision > revisionMax) return `${revision}.${sub} comes after ${last}.${lastSub}`;
+    const isDeleted = body[at + 12] === deleted;
+    if (isDeleted) deletions++;
+    else versions++;
+    bytes += end - at - headBytes - (isDeleted ? 0 : writtenBytes);
+    last = revision;
+    lastSub = sub;
+    at = end;
+  }
+  return {
+    place: { revision: last, sub: lastSub },
+    totals: { ...before.totals, versions, deletions, bytes },
+  };
+}
+
+function endOfVersion(body: Buffer, at: number): number | string {
+  if (at + headBytes > body.length) return 'it ends within a version';
   const kind = body[at + 12];
   const keyBytes = body.readUInt16BE(at + 13);
   const next = at + headBytes + keyBytes;
   if (kind !== written && kind !== deleted) return `a version is of the unknown kind ${kind}`;
   if (keyBytes > kvLimits.keyBytesMax) return `a key of ${keyBytes} bytes is over the limit`;
   if (next + (kind === written ? writtenBytes : 0) > body.length) return 'it ends within a key';
-  const key = body.toString('latin1', at + headBytes, next);
-  if (kind === deleted) {
-    return { revision, sub, key, deleted: true, value: noBytes, createRevision: 0, version: 0, leaseId: 0 };
-  }
+  if (kind === deleted) return next;
   const valueBytes = body.readUInt32BE(next + 24);
   if (valueBytes > kvLimits.valueBytesMax) return `a value of ${valueBytes} bytes is over the limit`;
   const end = next + writtenBytes + valueBytes;
-  if (end > body.length) return 'it ends within a value';
+  return end > body.length ? 'it ends within a value' : end;
+}
+
+/** Of a body that `checkVersions` has passed; their values are views into it. */
+export function decodeVersions(body: Buffer): SavedVersion[] {
+  const versions: SavedVersion[] = [];
+  for (let at = 0; at < body.length;) {
+    const version = readVersion(body, at);
+    versions.push(version);
+    at += versionBytes(version);
+  }
+  return versions;
+}
+
+function readVersion(body: Buffer, at: number): SavedVersion {
+  const revision = readNumber(body, at);
+  const sub = body.readUInt32BE(at + 8);
+  const next = at + headBytes + body.readUInt16BE(at + 13);
+  const key = body.toString('latin1', at + headBytes, next);
+  if (body[at + 12] === deleted) {
+    return { revision, sub, key, deleted: true, value: noBytes, createRevision: 0, version: 0, leaseId: 0 };
+  }
+  const end = next + writtenBytes + body.readUInt32BE(next + 24);
   // Field by field: spreading takes ten times as long, and this is made for every version.
   return {
     revision,

@@ -4,11 +4,11 @@
 import { inflateRawSync } from 'node:zlib';
 import { assertNever } from '../base/assert.js';
 import { asBuffer } from '../base/bytes.js';
-import type { SavedPart, SavedVersion } from '../kv/saved/types.js';
+import type { SavedPart } from '../kv/saved/types.js';
 import type { HistoryPlace } from '../kv/records/schema.js';
 import type { Moment } from '../kv/tables/moments.js';
 import {
-  addVersions,
+  checkVersions,
   decodeMoments,
   decodeTotals,
   decodeVersions,
@@ -22,6 +22,10 @@ export type BackupPart =
   | { readonly kind: 'header'; readonly header: BackupHeader }
   | SavedPart
   | { readonly kind: 'end'; readonly totals: BackupTotals };
+
+/** A part of which versions are still bytes. */
+type CheckedPart =
+  Exclude<BackupPart, { kind: 'versions' }> | { readonly kind: 'versions'; readonly body: Buffer };
 
 /** What may come behind a frame of each kind. */
 const followers: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
@@ -44,6 +48,11 @@ export class BackupDecoder {
     return this.frames.bytesRead;
   }
 
+  /** Of the last version that was read; 0 before the first. */
+  get revisionRead(): number {
+    return this.place.revision;
+  }
+
   /** What was read so far, to be compared with what the end says. */
   get found(): BackupTotals {
     return this.totals;
@@ -55,9 +64,16 @@ export class BackupDecoder {
    */
   *push(bytes: Uint8Array): Generator<BackupPart> {
     for (const frame of this.frames.push(bytes)) {
-      const part = this.partOf(frame);
-      if (typeof part === 'string') throw damagedBackup(frame.offset, part);
-      yield part;
+      const part = this.checked(frame);
+      yield part.kind === 'versions' ? { kind: 'versions', versions: decodeVersions(part.body) } : part;
+    }
+  }
+
+  /** In place of `push`, with all its checks, for whoever only passes the frames on. */
+  *check(bytes: Uint8Array): Generator<Frame> {
+    for (const frame of this.frames.push(bytes)) {
+      this.checked(frame);
+      yield frame;
     }
   }
 
@@ -66,7 +82,13 @@ export class BackupDecoder {
     this.frames.end();
   }
 
-  private partOf(frame: Frame): BackupPart | string {
+  private checked(frame: Frame): CheckedPart {
+    const part = this.partOf(frame);
+    if (typeof part === 'string') throw damagedBackup(frame.offset, part);
+    return part;
+  }
+
+  private partOf(frame: Frame): CheckedPart | string {
     const { kind } = frame;
     if (!followers[this.last].includes(kind)) return `${kind} comes after ${this.last}`;
     this.last = kind;
@@ -80,9 +102,11 @@ export class BackupDecoder {
         return { kind, header };
       }
       case 'versions': {
-        const versions = decodeVersions(body);
-        if (typeof versions === 'string') return versions;
-        return this.misplaced(versions) ?? { kind, versions };
+        const read = checkVersions(body, { place: this.place, totals: this.totals }, this.revision);
+        if (typeof read === 'string') return read;
+        this.place = read.place;
+        this.totals = read.totals;
+        return { kind, body };
       }
       case 'moments': {
         const moments = decodeMoments(body);
@@ -98,17 +122,6 @@ export class BackupDecoder {
       default:
         return assertNever(kind);
     }
-  }
-
-  private misplaced(versions: readonly SavedVersion[]): string | undefined {
-    for (const { revision, sub } of versions) {
-      const { revision: last, sub: lastSub } = this.place;
-      const follows = revision > last || (revision === last && sub > lastSub);
-      if (!follows || revision > this.revision) return `${revision}.${sub} comes after ${last}.${lastSub}`;
-      this.place = { revision, sub };
-    }
-    this.totals = addVersions(this.totals, versions);
-    return undefined;
   }
 
   private misplacedMoment(moments: readonly Moment[]): string | undefined {

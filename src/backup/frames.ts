@@ -130,7 +130,8 @@ export class FrameReader {
   }
 
   private take(window: Buffer, bytes: number, neededBytes: number): void {
-    this.waiting = [window.subarray(bytes)];
+    // An empty rest would have the next piece copied, to be joined with it.
+    this.waiting = bytes < window.length ? [window.subarray(bytes)] : [];
     this.waitingBytes -= bytes;
     this.offset += bytes;
     this.neededBytes = this.hasEnded ? 0 : neededBytes;

@@ -3,6 +3,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { BackupDecoder } from '../../src/backup/decoder.js';
 import { BackupPacker } from '../../src/backup/packer.js';
 import { KvorumError } from '../../src/base/errors.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/saved/types.js';
@@ -10,6 +11,16 @@ import { backupOf, header, partsOf, versionsIn, versionsOf } from './samples.js'
 
 const noBytes = new Uint8Array(0);
 const moments = [{ revision: 3, clusterTimeMs: 1_000, wallTimeMs: 2_000, supersededBytes: 64 }];
+
+async function packedOf(plain: Buffer, sliceBytes = Infinity): Promise<Buffer> {
+  const [decoder, packer] = [new BackupDecoder(), new BackupPacker()];
+  const packed: Uint8Array[] = [];
+  for (let at = 0; at < plain.length; at += sliceBytes) {
+    for (const frame of decoder.check(plain.subarray(at, at + sliceBytes)))
+      packed.push(...(await packer.pack(frame)));
+  }
+  return Buffer.concat(packed);
+}
 
 const put = (revision: number, key: string, value: string): SavedVersion => ({
   revision,
@@ -76,14 +87,22 @@ describe('a backup', () => {
     expect(versionsIn(parts)).toHaveLength(30);
   });
 
+  test('keeps its order where frames that are packed at once take different times', async () => {
+    const versions = Array.from({ length: 20 }, (_, at) =>
+      put(at + 1, 'k', 'x'.repeat([5_000, 300, 1][at % 3] ?? 0)),
+    );
+    const plain = backupOf(versions.map((version) => ({ kind: 'versions', versions: [version] })));
+    expect(versionsIn(partsOf(await packedOf(plain)))).toEqual(versionsIn(partsOf(plain)));
+  });
+
+  test('is not packed where its checksums are right and its versions are not', async () => {
+    const plain = backupOf([2, 1].map((at) => ({ kind: 'versions', versions: [put(at, 'k', 'v')] })));
+    await expect(packedOf(plain)).rejects.toThrow('1.0 comes after 2.0');
+  });
+
   test('is smaller when it is packed, and says the same', async () => {
     const plain = backupOf(small);
-    const packer = new BackupPacker();
-    const packed: Uint8Array[] = [];
-    for (let at = 0; at < plain.length; at += 100) {
-      packed.push(...(await packer.pack(plain.subarray(at, at + 100))));
-    }
-    const backup = Buffer.concat(packed);
+    const backup = await packedOf(plain, 100);
     expect(backup.length).toBeLessThan(plain.length / 1.3);
     expect(versionsIn(partsOf(backup))).toEqual(versionsIn(partsOf(plain)));
   });
@@ -92,7 +111,7 @@ describe('a backup', () => {
 describe.each(['plain', 'packed'])('a small backup, %s', (form) => {
   const given = async (): Promise<Buffer> => {
     const plain = backupOf(small);
-    return form === 'plain' ? plain : Buffer.concat(await new BackupPacker().pack(plain));
+    return form === 'plain' ? plain : packedOf(plain);
   };
 
   test('is refused at every truncation, and with anything behind its end', async () => {

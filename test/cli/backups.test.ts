@@ -1,10 +1,16 @@
-// Which of several backups is the one to restore, and how it is said.
+// Which of several backups is the one to restore, and how it is said; what a full disk leaves of one.
 
-import { describe, expect, test } from 'vitest';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { open, type FileHandle } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupHeader } from '../../src/client/index.js';
 import { ranked, rankingLines } from '../../src/cli/backups/ranking.js';
 import { factsOf, type ReadBackup } from '../../src/cli/backups/description.js';
-import { header } from '../backup/samples.js';
+import { save } from '../../src/cli/backups/save.js';
+import { backupOf, header } from '../backup/samples.js';
 
 const of = (file: string, facts: Partial<BackupHeader>): ReadBackup => ({
   file,
@@ -50,4 +56,34 @@ describe('of several backups', () => {
     );
     expect(lines).not.toContain('other holds');
   });
+});
+
+// Some file systems say it only when they are to sync.
+test.each(['writeFile', 'sync'] as const)('a disk that is full at %s keeps the last backup', async (call) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvorum-full-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, 'daily.backup');
+  writeFileSync(file, 'of yesterday');
+  await using handle = await open(file);
+  const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
+  const failing = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, call).mockRejectedValue(full);
+  onTestFinished(() => failing.mockRestore());
+  const source = Object.assign(Readable.from([backupOf([])]), { header });
+  const { signal } = new AbortController();
+  await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject({
+    code: 'DISK',
+    message: `cannot write ${file}: no space left on device; make some room, or write it elsewhere`,
+  });
+  expect(readdirSync(folder)).toEqual(['daily.backup']);
+  expect(readFileSync(file, 'utf8')).toBe('of yesterday');
+  expect(source.destroyed).toBe(true);
+});
+
+test('Ctrl-C ends a backup whose source does not hear of it, and leaves nothing', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvorum-ended-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const source = Object.assign(Readable.from([backupOf([])]), { header });
+  const options = { file: join(folder, 'a'), rateLimit: undefined, json: true, signal: AbortSignal.abort() };
+  await expect(save(source, options)).rejects.toMatchObject({ name: 'AbortError' });
+  expect(readdirSync(folder)).toEqual([]);
 });

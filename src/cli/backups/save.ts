@@ -5,7 +5,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { noTotals, type BackupTotals } from '../../backup/bodies.js';
+import type { BackupTotals } from '../../backup/bodies.js';
 import { BackupDecoder } from '../../backup/decoder.js';
 import { BackupPacker } from '../../backup/packer.js';
 import type { BackupHeader } from '../../client/index.js';
@@ -99,22 +99,21 @@ async function copy(
   const packer = new BackupPacker();
   const startedMs = performance.now();
   const { header } = source;
-  let reached = 0;
   let bytes = 0;
-  let totals = noTotals;
-  const detail = (): string => `${bar(reached, header.revision)} ${formatBytes(decoder.bytesRead)}`;
+  const detail = (): string =>
+    `${bar(decoder.revisionRead, header.revision)} ${formatBytes(decoder.bytesRead)}`;
   const progress = json
     ? undefined
     : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
   try {
     for await (const given of source) {
-      for (const part of decoder.push(given)) {
-        if (part.kind === 'versions') reached = part.versions.at(-1)?.revision ?? reached;
-        else if (part.kind === 'end') totals = part.totals;
-      }
-      for (const packed of await packer.pack(given)) {
-        await write(packed);
-        bytes += packed.length;
+      // A folder goes on giving, whatever the user wants.
+      signal.throwIfAborted();
+      for (const frame of decoder.check(given)) {
+        for (const packed of await packer.pack(frame)) {
+          await write(packed);
+          bytes += packed.length;
+        }
       }
       if (rateLimit === undefined) continue;
       const aheadMs = (1_000 * decoder.bytesRead) / rateLimit - (performance.now() - startedMs);
@@ -124,7 +123,7 @@ async function copy(
   } finally {
     progress?.end();
   }
-  return { bytes, totals };
+  return { bytes, totals: decoder.found };
 }
 
 /** Such as `shop-2026-01-31T120000Z.backup`, in the current folder. */
