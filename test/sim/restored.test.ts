@@ -11,6 +11,8 @@ import { saveFolderOf } from './survivors.js';
 import { torment, trouble } from './torment.js';
 import { raisedBy, type Restored, WrittenLedger } from './written-ledger.js';
 
+/** `KVORUM_SEEDS` asks for more. */
+const seeds = Math.max(12, Number(process.env['KVORUM_SEEDS'] ?? 0));
 const keys = ['data/a', 'data/b', 'data/c', 'data/d'];
 
 /** What a story is told of, and by whom. */
@@ -181,13 +183,14 @@ async function story(seed: number): Promise<{ load: Load; watchers: Watcher[] }>
 describe('a cluster that was lost and restored', () => {
   const done: Load[] = [];
 
-  test.each(Array.from({ length: 12 }, (_, i) => i + 1))(
+  test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
     'has what was saved, once, and everybody hears of it: seed %i',
     async (seed) => {
       const { load, watchers } = await story(seed);
       expect(load.wrong).toEqual([]);
-      expect(watchers.map(({ resyncs }) => resyncs)).toEqual([['compacted new'], ['compacted new']]);
-      done.push(load);
+      expect(watchers.map(({ resyncs }) => resyncs)).toEqual([['restored new'], ['restored new']]);
+      // Each holds its whole cluster: thousands would not fit.
+      if (seed <= 12) done.push(load);
     },
   );
 
@@ -196,6 +199,52 @@ describe('a cluster that was lost and restored', () => {
     expect(writes.filter(({ outcome }) => outcome === 'done').length).toBeGreaterThan(3_000);
     expect(writes.filter(({ outcome }) => outcome === 'unknown').length).toBeGreaterThan(12);
     expect(new Set(done.map(({ ledger }) => ledger.restored?.isAll)).size).toBe(2);
+  });
+
+  test('takes back in a live view what was lost, and tells a saved position why', async () => {
+    await using c = await testCluster({ seed: 1 });
+    const kv = c.client();
+    await kv.batch([
+      { put: 'a', value: 'saved' },
+      { put: 'b', value: 'saved' },
+    ]);
+    const { pieces } = await save(c, kv);
+    await using view = await kv.live();
+    const shown = (): string =>
+      [...view]
+        .map((entry) => `${entry.keyText}=${entry.text()}`)
+        .sort()
+        .join();
+    const lost = await kv.batch([{ put: 'a', value: 'lost' }, { delete: 'b' }, { put: 'c', value: 'lost' }]);
+    await c.waitFor(() => shown() === 'a=lost,c=lost');
+    await c.restore(pieces);
+    await c.waitFor(() => shown() === 'a=saved,b=saved');
+    const first = await kv.put('d', 'first');
+    await kv.put('d', 'second');
+    await kv.compact((await kv.put('d', 'new')).revision);
+    await c.waitFor(() => shown() === 'a=saved,b=saved,d=new');
+    // It never knew the old cluster.
+    const late = c.client();
+    const reasons = [];
+    for (const from of [{ startAfter: lost.revision }, { startAfter: first.revision }, { current: true }]) {
+      await using told = late.watch({ ...from, readFrom: 'leader' });
+      reasons.push((await told.next()).value?.reason);
+    }
+    expect(reasons).toEqual(['restored', 'compacted', 'current']);
+  });
+
+  test('gets no write in a session of the lost one', async () => {
+    await using c = await testCluster({ nodes: 1, seed: 1 });
+    const kv = c.client();
+    await kv.put('a', '1');
+    await c.restore((await save(c, kv)).pieces);
+    await kv.get('a').catch(ignoreFailure);
+    await kv.get('a');
+    const applied = (): number => c.machines[0]?.node?.stateMachine?.appliedIndex ?? NaN;
+    const before = applied();
+    await kv.put('a', '2');
+    // One in the old session would be an entry too, and refused.
+    expect(applied() - before).toBe(1);
   });
 
   test('may be lost again and again, and needs a whole backup', async () => {

@@ -55,6 +55,11 @@ const reopenMsMax = 1_000;
 const moveMsMax = 1_000;
 /** Nodes that do not know of watches are asked so often: others may be newer. */
 const strangersMax = 8;
+/**
+ * A restore raises revisions by 2^32 (kv/saved/writer.ts); a watch sees that less what was written after the
+ * backup. To a node it is history that is gone, like any other.
+ */
+const restoredLeapMin = 2 ** 31;
 
 /**
  * Whoever has a part of a set begins anew from here: with another set, or, where history was never compacted,
@@ -64,7 +69,6 @@ const beginning: WatchPosition = { revision: 0 };
 
 type Changes = Extract<WatchFrame, { kind: 'changes' }>;
 type Entries = Extract<WatchFrame, { kind: 'entries' }>;
-type Resync = Extract<WatchFrame, { kind: 'resync' }>;
 
 /** The part of the client's engine that a watch uses. */
 export type SubscriptionEngine = Pick<
@@ -86,7 +90,7 @@ export class Subscription {
   /** The set of entries that is arriving. */
   private set: { readonly revision: Revision; isFirst: boolean } | undefined;
   /** A set has begun, and none was whole since: what was before it does not count any more. */
-  private setReason: Resync['reason'] | undefined;
+  private setReason: WatchBatch['reason'];
   private heardMs = 0;
   private failures = 0;
   private strangers = 0;
@@ -229,6 +233,9 @@ export class Subscription {
         this.set = { revision: frame.revision, isFirst: true };
         // One that was cut off is asked for again, and is still for the reason of the first.
         this.setReason ??= frame.reason;
+        if (this.place !== undefined && frame.revision - this.place.revision >= restoredLeapMin) {
+          this.setReason = 'restored';
+        }
         this.sink.began(frame.revision);
         return undefined;
       case 'entries':

@@ -57,8 +57,12 @@ export interface WatchBatch {
   readonly more: boolean;
   /** Nothing of the same revision, or the same set, was given before. */
   readonly isFirst: boolean;
-  /** Of a resync: it was asked for with `current`, or history is gone. */
-  readonly reason: 'current' | 'compacted' | undefined;
+  /**
+   * Of a resync. `current`: it was asked for. `compacted`: history is gone. `restored`: the cluster was
+   * restored from a backup, so changes that were given may be undone; known by a leap of 2^31 revisions or
+   * more.
+   */
+  readonly reason: 'current' | 'compacted' | 'restored' | undefined;
   /** Give it to `startAfter`, in whatever process, to go on behind this batch. */
   readonly position: WatchPosition;
 }
