@@ -17,7 +17,7 @@ import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { addressFault } from './config/address.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
-import { restoreNode } from './backup/restore-node.js';
+import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Entrance, loadTls, type EntranceOptions, type LoadedTls } from './entrance.js';
 import type { NodeEvent } from './events.js';
 import { EventCounts } from './operate/event-counts.js';
@@ -54,7 +54,8 @@ export interface ServerOptions {
   readonly join?: JoinOptions | undefined;
   /**
    * The bytes of a backup: a new cluster begins with them, whose only voter is this node; it takes in the
-   * others of `cluster`. The folder must be that of no member.
+   * others of `cluster`. The folder must be that of no member, and `nodeId` the smallest id of `cluster`:
+   * otherwise the start rejects with `CONFIG`.
    */
   readonly restore?: AsyncIterable<Uint8Array> | undefined;
   /** Of the key of this node, when it is encrypted. */
@@ -105,6 +106,7 @@ const slowDiskMs = 5_000;
 export async function startServer(options: ServerOptions): Promise<RunningServer> {
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
+  if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
   const listen = listenOf(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
   const reached = { nodeId, listen, health, tls: cluster.tls, passphrase, isInsecure };

@@ -1,9 +1,14 @@
 // Everything is lost, and comes back: a backup that was made under load, three empty nodes, and the commands
 // of docs/operations.md. Clients that were connected before hear of it and go on.
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import { BackupEncoder } from '../../src/backup/encoder.js';
+import type { Kvorum } from '../../src/client/index.js';
+import { header } from '../backup/samples.js';
 import { until } from '../waiting.js';
 import { blocksOf, root } from './pages.js';
 import {
@@ -14,6 +19,7 @@ import {
   startCommand,
   temporaryFolder,
   untilSays,
+  type CommandOptions,
   type RunningCommand,
 } from './processes.js';
 
@@ -28,14 +34,61 @@ function startsOnPage(place: (part: string) => string): string[][] {
   return lines.map((line) => line.split(' ').slice(2).map(place));
 }
 
+/** Saves while four callers write. The keys that they wrote through the backup's revision, sorted. */
+async function saveUnderLoad(client: Kvorum, options: CommandOptions): Promise<string[]> {
+  const written = new Map<string, number>();
+  let through = Infinity;
+  const writing = [1, 2, 3, 4].map(async (writer) => {
+    // Each goes on until it has written something that will be lost.
+    for (let at = 0, revision = 0; revision <= through; at++) {
+      const key = `load/${writer}/${at}`;
+      ({ revision } = await client.put(key, 'value'));
+      written.set(key, revision);
+    }
+  });
+  await until(() => written.size > 20, 'some writes');
+  const saved = await runCommand(['backup', 'save', 'monday.backup', '--json'], options);
+  expect([saved.code, saved.stderr]).toEqual([0, expect.anything()]);
+  through = (JSON.parse(saved.stdout) as { revision: number }).revision;
+  await Promise.all(writing);
+  return [...written].flatMap(([key, revision]) => (revision <= through ? key : [])).sort();
+}
+
+/** Ctrl-C in the middle of a backup that never ends. */
+async function interrupt(start: readonly string[], cwd: string): Promise<void> {
+  execFileSync('mkfifo', ['endless.backup'], { cwd });
+  const { child, result } = startCommand([...start, 'endless.backup'], { cwd });
+  await using pipe = await open(join(cwd, 'endless.backup'), 'w');
+  const encoder = new BackupEncoder();
+  const more = (): Promise<void> => {
+    const frames = Array.from({ length: 10_000 }, () => encoder.part({ kind: 'moments', moments: [] }));
+    return pipe.writeFile(Buffer.concat(frames.flat()));
+  };
+  await pipe.writeFile(encoder.begin(header));
+  // More than a pipe holds: the restore has begun.
+  await more();
+  child.kill('SIGINT');
+  await until(
+    () =>
+      more().then(
+        () => false,
+        () => true,
+      ),
+    'the pipe to be closed',
+  );
+  const { code, stderr } = await result;
+  expect([code, stderr]).toEqual([0, expect.stringContaining('the restore was interrupted') as string]);
+}
+
 test('a cluster whose machines are all gone begins again with its backup', async () => {
   const { cluster, client, environment } = await startCluster();
   const cwd = temporaryFolder();
   for (let i = 0; i < 50; i++) await client.put(`kept/${i}`, String(i));
   const lock = await client.lock('job');
   await client.put('leased', '1', { lease: await client.lease({ ttlMs: 60_000 }) });
-  const saved = await runCommand(['backup', 'save', 'monday.backup'], { cwd, environment });
-  expect([saved.code, saved.stderr]).toEqual([0, expect.anything()]);
+  const watch = startCommand(['watch', '--prefix', 'load/', '--current'], { environment });
+  await untilSays(watch, /synced/);
+  const loaded = await saveUnderLoad(client, { cwd, environment });
   await client.put('lost', '1');
   for (const { id } of cluster.nodes) await cluster.kill(id);
   for (const { dataDirectory } of cluster.nodes) rmSync(dataDirectory, { recursive: true });
@@ -55,6 +108,10 @@ test('a cluster whose machines are all gone begins again with its backup', async
     expect.any(Number),
     expect.stringMatching(/error CORRUPT:/) as string,
   ]);
+  const second = await runCommand([...(others[0] ?? []), ...first.slice(-2)], { cwd });
+  expect([second.code, second.stderr]).toEqual([2, expect.stringContaining('only node n1') as string]);
+  expect(cluster.nodes.filter(({ dataDirectory }) => existsSync(dataDirectory))).toEqual([]);
+  await interrupt(first.slice(0, -1), cwd);
 
   const last = others.pop() ?? [];
   const nodes: RunningCommand[] = [first, ...others].map((parts) => startCommand(parts, { cwd }));
@@ -66,6 +123,10 @@ test('a cluster whose machines are all gone begins again with its backup', async
   expect(await client.count({ prefix: 'kept/' })).toBe(50);
   expect((await client.get('kept/7'))?.text()).toBe('7');
   for (const key of ['lost', 'leased', 'waiting']) expect(await client.get(key), key).toBeUndefined();
+  expect((await client.range({ prefix: 'load/' }).all()).map(({ keyText }) => keyText)).toEqual(loaded);
+  await untilSays(watch, /resync\trestored[^]*synced/);
+  watch.child.kill('SIGINT');
+  expect((await watch.result).stdout.split('restored')[1]?.match(/load\/\S+/g)).toEqual(loaded);
   const members = (): ReturnType<typeof client.members.list> => client.members.list({ timeoutMs: 30_000 });
   // Whoever comes late meets one that was taken in before, and knows nothing of it.
   await until(async () => (await members()).length === 2, 'the second one to be a member');

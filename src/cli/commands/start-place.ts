@@ -27,6 +27,7 @@ export interface PlaceFlags extends JoinFlags {
   readonly node?: string;
   readonly address?: string;
   readonly dataDir?: string;
+  readonly restore?: string;
 }
 
 export interface StartPlace {
@@ -56,6 +57,10 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
   const readCluster = (): ClusterConfig => {
     const fromFile = flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster);
     const listed = fromFile?.members.find(({ nodeId }) => nodeId === name)?.address;
+    if (flags.restore !== undefined && listed === undefined) {
+      // Each node that names itself could be the first of its own list.
+      throw new UsageError(`--restore needs a --cluster file that lists ${name}, the same for all nodes`);
+    }
     const told = known?.isMoved === true ? known.address : (listed ?? known?.address);
     const address = flags.address ?? told;
     if (fromFile !== undefined && address === listed) return fromFile;
@@ -101,7 +106,12 @@ export async function followJoin(
   }
 }
 
-function checkJoinFlags({ join, token, replace, learner }: JoinFlags): void {
+function checkJoinFlags({ join, token, replace, learner, restore }: PlaceFlags): void {
+  if (join !== undefined && restore !== undefined) {
+    throw new UsageError(
+      '--restore begins a cluster, --join enters one that is there: leave out one of them',
+    );
+  }
   if (join !== undefined && token === undefined) {
     const where = 'made where a member runs, with `kvorum member token --data-dir <its folder>`';
     throw new UsageError(`--join needs --token (or KVORUM_JOIN_TOKEN): ${where}`);

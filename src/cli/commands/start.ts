@@ -3,6 +3,7 @@
 import { Option, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
+import type { BackupFile } from '../../server/backup/file.js';
 import type { RunningServer, ServerOptions } from '../../server/server.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/space/open-files.js';
 import { visible } from '../terminal/escapes.js';
@@ -13,7 +14,6 @@ import { followJoin, placeOf, type PlaceFlags } from './start-place.js';
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 
 interface StartFlags extends PlaceFlags {
-  readonly restore?: string;
   readonly listen?: string;
   readonly health?: string;
   readonly insecure?: boolean;
@@ -62,7 +62,7 @@ export function addStartCommand(program: Command): void {
     .option('--learner', 'with --join: have the data and answer reads, and never vote')
     .option(
       '--restore <file>',
-      'begin a new cluster with this backup; the others of the cluster file are started as always, empty',
+      'begin a new cluster with this backup, on the smallest id of the cluster file; the others start empty',
     )
     .addOption(
       new Option(
@@ -115,26 +115,34 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { startServer } = await import('../../server/server.js');
   const { name, dataDirectory, readCluster, join } = await placeOf(flags, stopping.signal);
   reloadOnHangUp(() => server?.reload(readCluster));
-  const starting = startServer({
-    nodeId: name,
-    cluster: readCluster(),
-    dataDirectory,
-    join,
-    restore: flags.restore === undefined ? undefined : await backupIn(flags.restore),
-    logLevel: flags.logLevel,
-    ...(flags.listen === undefined ? {} : { listen: flags.listen }),
-    ...(flags.health === undefined ? {} : { health: flags.health }),
-    insecure: flags.insecure ?? false,
-    // Not a flag: those can be read by everybody on the machine.
-    passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
-    ...(flags.chaosFolder === undefined ? {} : { wrapDisk: await notedIn(flags.chaosFolder) }),
-  });
+  const cluster = readCluster();
+  let backup: BackupFile | undefined;
   try {
-    server = await starting;
+    if (flags.restore !== undefined) {
+      const { openBackupFile } = await import('../../server/backup/file.js');
+      backup = await openBackupFile(flags.restore, stopping.signal);
+    }
+    server = await startServer({
+      nodeId: name,
+      cluster,
+      dataDirectory,
+      join,
+      restore: backup,
+      logLevel: flags.logLevel,
+      ...(flags.listen === undefined ? {} : { listen: flags.listen }),
+      ...(flags.health === undefined ? {} : { health: flags.health }),
+      insecure: flags.insecure ?? false,
+      // Not a flag: those can be read by everybody on the machine.
+      passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
+      ...(flags.chaosFolder === undefined ? {} : { wrapDisk: await notedIn(flags.chaosFolder) }),
+    });
   } catch (error) {
-    // It was about to join a cluster; the next start asks again.
-    if (stopping.signal.aborted && KvorumError.is(error, 'ABORTED')) return endProcess(exitCodes.ok);
-    throw error;
+    if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;
+    // It was about to join a cluster, or to restore one; the next start begins again.
+    if (flags.restore !== undefined) say(`kvorum ${name}: ${error.message}`);
+    return await endProcess(exitCodes.ok);
+  } finally {
+    await backup?.close();
   }
   const { listen, address } = server;
   const where = listen === address ? address : `${listen}, known as ${address}`;
@@ -146,15 +154,6 @@ async function runStart(flags: StartFlags): Promise<void> {
   if (fatal !== undefined) say(`kvorum ${name} stopped: ${fatal.message}`);
   // Nothing of a node that has ended may keep its process, whatever handle is still open.
   await endProcess(fatal === undefined ? exitCodes.ok : exitCodeOf(fatal));
-}
-
-/** Throws `CONFIG` for what is no file, before anything is touched. */
-async function backupIn(path: string): Promise<AsyncIterable<Uint8Array>> {
-  const { open } = await import('node:fs/promises');
-  const file = await open(path).catch((error: unknown) => {
-    throw new KvorumError('CONFIG', `the backup ${path} cannot be read: ${(error as Error).message}`);
-  });
-  return file.createReadStream();
 }
 
 /** The disk of a node under `kvorum chaos`, which keeps notes of it in `folder`. */

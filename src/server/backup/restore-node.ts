@@ -30,6 +30,23 @@ export interface RestoreNodeOptions {
 const idBytes = 16;
 
 /**
+ * Throws `CONFIG` unless this is the one node of the cluster file that may begin a cluster: that with the
+ * smallest id, as at a first start (server/life/forming.ts). Nobody is asked, so it holds for nodes that
+ * start at once or cannot reach each other, and no stranger has a say.
+ */
+export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nodeId: NodeId }[]): void {
+  const [first] = members.map((member) => member.nodeId).sort();
+  if (first === nodeId) return;
+  const fact = `only node ${first}, the smallest id of the cluster file, may restore a backup`;
+  const advice = `give the backup to ${first}, and start ${nodeId} empty and without --restore`;
+  const otherwise = `if there is no ${first} any more, take it out of the cluster file of every node`;
+  throw new KvorumError(
+    'CONFIG',
+    `${fact}, since two that did would be two clusters: ${advice}; ${otherwise}`,
+  );
+}
+
+/**
  * Durable when it resolves. Rejects with `CONFIG` for the folder of a member, with `CORRUPT` or `FORMAT` for
  * a backup that cannot be used, and with `DISK`.
  */

@@ -1,0 +1,66 @@
+// What a start with a backup is refused for before a data folder is made: the wrong node, and the wrong file.
+
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { afterAll, expect, test } from 'vitest';
+import { placeOf } from '../../src/cli/commands/start-place.js';
+import { openBackupFile } from '../../src/server/backup/file.js';
+import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
+import { startServer } from '../../src/server/server.js';
+import { backupOf, header } from '../backup/samples.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'kvorum-restore-'));
+const members = ['n2', 'n10', 'n3'].map((id, at) => ({ id, address: `127.0.0.1:${7401 + at}` }));
+const { signal } = new AbortController();
+const whole = backupOf([]);
+
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function fileOf(content: Uint8Array | string): string {
+  const path = join(folder, 'given');
+  writeFileSync(path, content);
+  return path;
+}
+
+test('only the smallest id restores, wherever it is listed', async () => {
+  const cluster = parseClusterConfig({ members }, 'cluster.json');
+  const starts = members.map(({ id: nodeId }) => {
+    const own = { nodeId, dataDirectory: join(folder, nodeId), restore: Readable.from([]) };
+    return startServer({ ...own, cluster, logLevel: 'silent' }).catch((error: unknown) => error);
+  });
+  const refused = { code: 'CONFIG', message: expect.stringContaining('only node n10') as string };
+  // Who may restore comes as far as reading the backup, which is empty.
+  expect(await Promise.all(starts)).toMatchObject([refused, { code: 'CORRUPT' }, refused]);
+  expect(members.map(({ id }) => existsSync(join(folder, id)))).toEqual([false, true, false]);
+});
+
+test('no flag makes a node the smallest of a list of its own', async () => {
+  const flags = { node: 'a', address: '127.0.0.1:7400', dataDir: join(folder, 'a'), restore: 'any' };
+  for (const more of [{}, { cluster: fileOf(JSON.stringify({ members })) }]) {
+    const place = await placeOf({ ...flags, ...more }, signal);
+    expect(() => place.readCluster()).toThrow('--restore needs a --cluster file that lists a');
+  }
+  await expect(placeOf({ ...flags, join: '127.0.0.1:7401' }, signal)).rejects.toThrow('--restore begins');
+});
+
+test.each([
+  ['cut off', 'CORRUPT', whole.subarray(0, -1)],
+  ['altered', 'CORRUPT', Buffer.from(whole).fill(1, whole.length - 1)],
+  ['of a newer format', 'FORMAT', Buffer.from(whole).fill(2, 11, 12)],
+  ['of a newer level', 'FORMAT', backupOf([], { ...header, formatLevel: 99 })],
+])('a file that is %s is refused when it is opened', async (_, code, bytes) => {
+  const path = fileOf(bytes);
+  await expect(openBackupFile(path, signal)).rejects.toMatchObject({
+    code,
+    message: expect.stringContaining(path) as string,
+  });
+});
+
+test('what is no file is refused, and the check of one can be interrupted', async () => {
+  for (const path of [folder, join(folder, 'none')]) {
+    await expect(openBackupFile(path, signal)).rejects.toMatchObject({ code: 'CONFIG' });
+  }
+  await expect(openBackupFile(fileOf(whole), AbortSignal.abort())).rejects.toMatchObject({ code: 'ABORTED' });
+});
