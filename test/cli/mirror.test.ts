@@ -2,6 +2,7 @@
 // source that its record names, wherever the mirror was killed; and it stops where it could only guess.
 
 import { expect, test } from 'vitest';
+import { Prng } from '../../src/base/prng.js';
 import { Backlog } from '../../src/cli/mirror/backlog.js';
 import { Mirror, type MirrorOptions } from '../../src/cli/mirror/mirror.js';
 import type { MirrorEnv } from '../../src/cli/mirror/outages.js';
@@ -9,6 +10,10 @@ import { parseRecord, recordKey } from '../../src/cli/mirror/record.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { torment } from '../sim/torment.js';
+
+/** Of stories under faults; `KVORUM_SEEDS` asks for more. */
+const seeds = Math.max(6, Number(process.env['KVORUM_SEEDS'] ?? 0));
 
 class Pair implements AsyncDisposable {
   readonly from: TestCluster;
@@ -24,8 +29,8 @@ class Pair implements AsyncDisposable {
     this.target = to.client();
   }
 
-  static async start(): Promise<Pair> {
-    return new Pair(await testCluster({ seed: 1 }), await testCluster({ seed: 2 }));
+  static async start(seed = 1): Promise<Pair> {
+    return new Pair(await testCluster({ seed: 2 * seed - 1 }), await testCluster({ seed: 2 * seed }));
   }
 
   /** A mirror, as a process of its own that runs until `end`, or until it ends by itself. */
@@ -244,6 +249,68 @@ test('waits while a cluster has no majority', async () => {
   expect(await stateOf(target)).toEqual(await stateOf(source));
   await running.end();
 });
+
+/** Transactions of which each value is written once, whatever becomes of them. */
+async function changeAtRandom({ from }: Pair, random: Prng, isOver: () => boolean): Promise<void> {
+  const kv = from.client({ timeoutMs: 500 });
+  for (let i = 0; !isOver(); i++) {
+    const keys = new Set([1, 2, 3].map(() => `k${random.integer(0, 12)}`));
+    const steps = [...keys].map((key) =>
+      random.chance(0.2) ? { delete: key } : { put: key, value: `${i}` },
+    );
+    await kv.batch(steps).catch((error: unknown) => {
+      if (!KvorumError.is(error)) throw error;
+    });
+    await from.advance(random.integer(1, 120));
+  }
+}
+
+/** One mirror after the other, each ended wherever it is. Why those ended that did so by themselves. */
+async function mirrorAtRandom(pair: Pair, random: Prng, isOver: () => boolean): Promise<string[]> {
+  const stops: string[] = [];
+  for (let life = 0; !isOver(); life++) {
+    const timeoutMs = random.pick([100, 1_000, 5_000]);
+    const [source, target] = [pair.from.client({ timeoutMs }), pair.to.client({ timeoutMs })];
+    const running = pair.mirror({ source, target });
+    await pair.from.advance(random.integer(1, random.pick([100, 4_000])));
+    const error = await running.end();
+    // The last write of the one before may arrive late, and then is that of another mirror.
+    const isOvertaken = life > 0 && KvorumError.is(error, 'CONFLICT') && /another mirror/.test(error.message);
+    if (!isOvertaken && !KvorumError.is(error, 'ABORTED')) stops.push(String(error));
+    await Promise.all([source.close(), target.close()]);
+  }
+  return stops;
+}
+
+test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
+  'under faults of both clusters nothing is skipped or written twice: seed %i',
+  async (seed) => {
+    await using pair = await Pair.start(seed);
+    const { from, to, source, target } = pair;
+    const random = (part: number): Prng => new Prng(10 * seed + part);
+    await fill(source, 12);
+    let isOver = false;
+    const changing = changeAtRandom(pair, random(0), () => isOver);
+    const mirroring = mirrorAtRandom(pair, random(1), () => isOver);
+    await Promise.all([from, to].map((c, i) => torment(c, random(2 + i), c.now + 8_000)));
+    isOver = true;
+    await changing;
+    expect(await mirroring).toEqual([]);
+    // What was given up may still be on its way.
+    await Promise.all([from.advance(5_000), to.advance(5_000)]);
+    await pair.bring();
+    expect(await stateOf(target)).toEqual(await stateOf(source));
+    expect(await pair.compare()).toBeGreaterThan(0);
+    for (let i = 0; i <= 12; i++) {
+      const values = (await target.history(`k${i}`, { limit: 10_000 })).flatMap(
+        ({ entry }) => entry?.text() ?? [],
+      );
+      expect(new Set(values).size, `k${i}`).toBe(values.length);
+    }
+    from.check();
+    to.check();
+  },
+);
 
 test('stops where history is gone, and copies anew when told to', async () => {
   await using pair = await Pair.start();

@@ -128,4 +128,36 @@ export const restoreMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'BR10',
+    name: 'a client keeps its session over a restore',
+    test: { file: 'test/sim/restored.test.ts', name: 'gets no write in a session of the lost one' },
+    edits: [{ file: 'client/engine/engine.ts', find: 'this.sessions.forget();', replace: '' }],
+  },
+  {
+    id: 'BR11',
+    name: 'every node that is given a backup begins a cluster',
+    test: {
+      file: 'test/server/restore-start.test.ts',
+      name: 'only the smallest id restores, wherever it is listed',
+    },
+    edits: [
+      {
+        file: 'server/backup/restore-node.ts',
+        find: 'if (first === nodeId) return;',
+        replace: 'if (first !== undefined) return;',
+      },
+    ],
+  },
+  {
+    id: 'BR12',
+    name: 'a mirror leaves out the revision that follows on its record',
+    test: {
+      file: 'test/cli/mirror.test.ts',
+      name: 'under faults of both clusters nothing is skipped or written twice: seed 1',
+    },
+    edits: [
+      { file: 'cli/mirror/mirror.ts', find: 'from: record.revision,', replace: 'from: record.revision + 1,' },
+    ],
+  },
 ];

@@ -1,0 +1,92 @@
+// npm run bench:mirror: how far a mirror is behind, between two clusters of three nodes on this machine.
+//
+//   npm run bench:mirror -- [--rate 5000] [--seconds 20]
+//
+// Puts of 256 bytes go to the source at that rate. The lag of each lasts from its acknowledgement until a
+// watch of the target shows a record of the mirror that covers it. Ends with 1 unless the rate was reached
+// and the p99 is under 1 s.
+
+import { parseArgs } from 'node:util';
+import { parseRecord, recordKey } from '../../src/cli/mirror/record.js';
+import type { Kvorum } from '../../src/client/index.js';
+import { endAll, startCluster, startCommand, untilSays } from '../e2e/processes.js';
+import { aWhile, until } from '../waiting.js';
+
+const { values } = parseArgs({
+  options: { rate: { type: 'string', default: '5000' }, seconds: { type: 'string', default: '20' } },
+});
+const rate = Number(values.rate);
+const seconds = Number(values.seconds);
+const value = Buffer.alloc(256, 'v');
+/** A source that is too slow shows in the rate, not in memory. */
+const callers = 512;
+const lagMsMax = 1_000;
+
+/** When a revision of the source was known to be somewhere. */
+interface Seen {
+  readonly revision: number;
+  readonly atMs: number;
+}
+
+/** Each to a key of its own, so that the mirror can leave none out. */
+async function write(client: Kvorum, prefix: string, count: number): Promise<Seen[]> {
+  const written: Seen[] = [];
+  const startedMs = performance.now();
+  const one = async (caller: number): Promise<void> => {
+    for (let at = caller; at < count; at += callers) {
+      const earlyMs = startedMs + (1_000 * at) / rate - performance.now();
+      if (earlyMs > 0) await aWhile(Math.ceil(earlyMs));
+      const { revision } = await client.put(`${prefix}/${at}`, value);
+      written.push({ revision, atMs: performance.now() });
+    }
+  };
+  await Promise.all(Array.from({ length: callers }, (_, caller) => one(caller)));
+  return written.sort((a, b) => a.revision - b.revision);
+}
+
+async function follow(target: Kvorum, mirrored: Seen[]): Promise<void> {
+  for await (const { events } of target.watch({ prefix: recordKey, current: true })) {
+    const entry = events.at(-1)?.entry;
+    const record = entry && parseRecord(entry.value);
+    if (record !== undefined) mirrored.push({ revision: record.revision, atMs: performance.now() });
+  }
+}
+
+/** Ascending. */
+function lagsMsOf(written: readonly Seen[], mirrored: readonly Seen[]): number[] {
+  let at = 0;
+  const lagsMs = written.map(({ revision, atMs }) => {
+    while ((mirrored[at]?.revision ?? Infinity) < revision) at++;
+    return Math.max(0, (mirrored[at]?.atMs ?? Infinity) - atMs);
+  });
+  return lagsMs.sort((a, b) => a - b);
+}
+
+async function measure(): Promise<boolean> {
+  const [{ client, environment }, target] = [await startCluster(), await startCluster()];
+  const mirror = startCommand(['mirror', '--to', target.cluster.endpoints.join(), '--json'], { environment });
+  await untilSays(mirror, /"phase":"following"/);
+  const mirrored: Seen[] = [];
+  follow(target.client, mirrored).catch(console.error);
+  const arrival = (all: readonly Seen[]): Promise<unknown> =>
+    until(() => (mirrored.at(-1)?.revision ?? 0) >= (all.at(-1)?.revision ?? 0), 'the mirror to have all');
+  // First until V8 has compiled what is measured.
+  await arrival(await write(client, 'first', rate * Math.min(seconds, 3)));
+  const startedMs = performance.now();
+  const written = await write(client, 'load', rate * seconds);
+  const reached = (1_000 * written.length) / (performance.now() - startedMs);
+  await arrival(written);
+  const found = await target.client.count({ prefix: 'load/' });
+  const lagsMs = lagsMsOf(written, mirrored);
+  const lagMs = (part: number): number => Math.round(lagsMs[Math.ceil(part * lagsMs.length) - 1] ?? NaN);
+  console.log(
+    `${written.length} puts at ${Math.round(reached)}/s of ${rate}, ${found} in the target: ` +
+      `lag p50 ${lagMs(0.5)} ms, p99 ${lagMs(0.99)} ms, at most ${lagMs(1)} ms`,
+  );
+  return found === written.length && reached >= 0.98 * rate && lagMs(0.99) < lagMsMax;
+}
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  process.once(signal, () => void endAll().finally(() => process.exit(130)));
+}
+if (!(await measure().finally(endAll))) process.exitCode = 1;
