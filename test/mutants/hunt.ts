@@ -50,6 +50,15 @@ const seedPatienceMs = 180_000;
 
 const children = new Set<ChildProcess>();
 
+/** Whether the product as it is passes a seed or a test: many mutants are killed by the same. */
+const passes = new Map<string, Promise<boolean>>();
+
+function once(what: string, run: () => Promise<boolean>): Promise<boolean> {
+  const passed = passes.get(what) ?? run();
+  passes.set(what, passed);
+  return passed;
+}
+
 /** Ends all hunts at once. */
 export function killHunts(): void {
   for (const child of children) child.kill('SIGKILL');
@@ -78,7 +87,7 @@ export async function hunt(mutant: Mutant, options: HuntOptions): Promise<Hunted
         if (last === 'ended') return end('failed', { seeds, words: 'the child process ended by itself' });
         const violation = last?.violation;
         if (last === undefined || violation === undefined) break;
-        if (await isSound(workshop, last.seed)) {
+        if (await once(`seed ${last.seed}`, () => isSound(workshop, last.seed))) {
           const { id: promise, message: words } = violation;
           return end('killed', { seeds, seed: last.seed, violation: promise, words });
         }
@@ -104,7 +113,10 @@ async function judgeByTest(mutant: Mutant, test: KillingTest): Promise<[Verdict,
     case 'passed':
       return ['survived', {}];
     case 'failed': {
-      const isSound = (await runTest(test)).kind === 'passed';
+      const isSound = await once(
+        `${test.file} ${test.name}`,
+        async () => (await runTest(test)).kind === 'passed',
+      );
       if (!isSound) return ['failed', { words: `"${test.name}" fails without the mutant, too` }];
       return ['killed', { test: test.file, violation: test.name, words: outcome.words }];
     }
