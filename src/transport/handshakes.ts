@@ -17,6 +17,12 @@ export interface HandshakesOptions {
 
 /** Between two beginnings. A handshake takes 2 ms of a processor, and the loop has other work. */
 const pauseMs = 3;
+/**
+ * A pause goes on for up to so many turns of the loop while connections arrive. Node accepts one in a turn:
+ * with a handshake in each, a crowd would wait in the system's queue, where the oldest goes first, and
+ * everybody would have given up before his turn.
+ */
+const arrivalTurnsMax = 32;
 /** One that takes longer waits for the other side. That costs nothing, and must keep nobody out. */
 const busyMsMax = 100;
 
@@ -30,9 +36,15 @@ export class Handshakes {
   private readonly comingOf = new Map<string, number>();
   private readonly running = new Set<Socket>();
   private isPausing = false;
+  private hasArrived = false;
 
   constructor(options: HandshakesOptions) {
     this.options = options;
+  }
+
+  /** A connection was accepted: more may wait for that. */
+  accepted(): void {
+    this.hasArrived = true;
   }
 
   /** A connection wants a handshake. Must be told when it is gone: `end`. */
@@ -75,11 +87,18 @@ export class Handshakes {
     this.running.add(next);
     setTimeout(() => this.makeRoom(next), busyMsMax);
     this.isPausing = true;
-    setTimeout(() => {
-      this.isPausing = false;
-      this.schedule();
-    }, pauseMs);
+    setTimeout(() => this.endPause(arrivalTurnsMax), pauseMs);
     this.options.begin(next);
+  }
+
+  private endPause(turnsLeft: number): void {
+    if (this.hasArrived && turnsLeft > 0) {
+      this.hasArrived = false;
+      setImmediate(() => this.endPause(turnsLeft - 1));
+      return;
+    }
+    this.isPausing = false;
+    this.schedule();
   }
 
   private next(): Socket | undefined {

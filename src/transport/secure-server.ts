@@ -39,6 +39,8 @@ export class SecureServer {
   private readonly handshakes: Handshakes;
   /** Accepted, and not through the handshake yet. */
   private readonly accepted = new Map<string, Socket>();
+  /** Of those that wait for it: a socket tells of its end only when all before that was taken from it. */
+  private readonly firstBytes = new WeakMap<Socket, Buffer>();
   /** The accepted socket below a secured one, and who is at the other end. */
   private readonly entered = new WeakMap<object, { readonly below: Socket; readonly proven: Proven }>();
   /** Let in and not gone, whatever they have asked for so far. */
@@ -51,6 +53,8 @@ export class SecureServer {
     const serveHandshake = takeOver(this.server, 'connection');
     const begin = (socket: Socket): void => {
       onHandshake(socket);
+      socket.off('end', giveUp).unshift(this.firstBytes.get(socket));
+      this.firstBytes.delete(socket);
       serveHandshake(socket);
     };
     const serve = takeOver(this.server, 'secureConnection');
@@ -89,6 +93,7 @@ export class SecureServer {
   private arrive(socket: Socket): void {
     const name = nameOf(socket);
     this.accepted.set(name, socket);
+    this.handshakes.accepted();
     socket.on('error', () => socket.destroy());
     socket.once('close', () => {
       if (this.accepted.get(name) === socket) this.accepted.delete(name);
@@ -97,10 +102,11 @@ export class SecureServer {
     });
     const patience = setTimeout(() => socket.destroy(), this.options.limits.httpTimeoutMs);
     // Whoever says nothing takes no turn from others.
-    whenHeard(socket, (byte) => {
+    whenHeard(socket, (bytes) => {
       clearTimeout(patience);
-      if (byte === handshakeByte) this.handshakes.arrive(socket);
-      else refuseConnection(socket.resume(), 400, plainWords, 'PROTOCOL');
+      if (bytes[0] !== handshakeByte) return refuseConnection(socket.resume(), 400, plainWords, 'PROTOCOL');
+      this.firstBytes.set(socket, bytes);
+      this.handshakes.arrive(socket.once('end', giveUp));
     });
   }
 
@@ -133,15 +139,16 @@ export class SecureServer {
   }
 }
 
-/** Calls back with the first byte that arrives, which stays to be read; never if none does. */
-function whenHeard(socket: Socket, heard: (byte: number) => void): void {
-  const first = socket.read(1) as Buffer | null;
-  if (first === null) {
-    socket.once('readable', () => whenHeard(socket, heard));
-    return;
-  }
-  socket.unshift(first);
-  heard(first[0] as number);
+/** Calls back with the first bytes that arrive; never if none do. */
+function whenHeard(socket: Socket, heard: (bytes: Buffer) => void): void {
+  const bytes = socket.read() as Buffer | null;
+  if (bytes === null) socket.once('readable', () => whenHeard(socket, heard));
+  else heard(bytes);
+}
+
+/** The other side has not waited for its handshake. */
+function giveUp(this: Socket): void {
+  this.destroy();
 }
 
 /**

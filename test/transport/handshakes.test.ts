@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Handshakes } from '../../src/transport/handshakes.js';
 
-afterEach(() => vi.useRealTimers());
+afterEach(() => vi.unstubAllGlobals().useRealTimers());
 
 /** Somebody who says nothing is never through, and counts until he is closed. */
 function crowd(): { begun: Socket[]; handshakes: Handshakes; from: (address: string) => Socket } {
@@ -46,4 +46,22 @@ test('one address that comes faster than handshakes begin keeps no other one out
   for (const socket of [early, late]) handshakes.arrive(socket);
   vi.advanceTimersByTime(200);
   expect(begun.slice(-2)).toContain(early);
+});
+
+test('connections that arrive are accepted before the next handshake, but cannot put it off for ever', () => {
+  const { begun, handshakes, from } = crowd();
+  const all: Socket[] = [];
+  const due: (() => void)[] = [];
+  vi.stubGlobal('setImmediate', (run: () => void) => due.push(run));
+  // One in each turn of the loop, as Node accepts them.
+  while (begun.length < 2 && all.length < 100) {
+    const socket = from('10.0.0.1');
+    all.push(socket);
+    handshakes.accepted();
+    handshakes.arrive(socket);
+    for (const run of due.splice(0)) run();
+    vi.advanceTimersByTime(3);
+  }
+  expect(all.length).toBeGreaterThan(30);
+  expect(begun[1]).toBe(all.at(-1));
 });

@@ -21,7 +21,7 @@ import {
   issued,
   type TestLeaf,
 } from '../certificates/helpers.js';
-import { until } from '../waiting.js';
+import { patienceMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, upgradeRequest, type TestNode } from './harness.js';
 
 const authority = authorityOf();
@@ -92,6 +92,17 @@ describe('nodes with certificates', () => {
       expect(a.network.send(dialed, Buffer.alloc(length, 7))).toBe(true);
     await until(() => lengths.length === 4, 'all messages');
     expect(lengths).toEqual([1, 70_000, 4_000_000, 3]);
+  });
+
+  test('keep no turn for somebody who has hung up while he waited for his handshake', async () => {
+    const node = await startNode({
+      tls: policyOf(n1),
+      limits: { handshakesMax: 0, httpTimeoutMs: 2 * patienceMs },
+    });
+    const socket = connectPlain({ port: node.port, host: '127.0.0.1' }).on('error', () => undefined);
+    closers.push(() => socket.destroy());
+    socket.resume().end(Buffer.from([22, 3, 1]));
+    await until(() => socket.closed, 'the node to close the connection');
   });
 
   test('serve clients with the certificate of a user, and HTTP', async () => {
