@@ -3,7 +3,7 @@
 // revision counts: every write up to it is there once, every later one is gone, and whoever goes on finds
 // one history of the two. Pure.
 
-import { revisionsRaisedBy } from '../kv/saved/writer.js';
+import { revisionsRaisedByMin, secondRevisions } from '../kv/saved/writer.js';
 import type { HistoryOperation } from '../sim/history/file.js';
 import type { Loss } from './faults/loss.js';
 import type { OrderRecord } from './orders.js';
@@ -23,6 +23,7 @@ export interface Lives {
 
 export function livesOf(operations: readonly HistoryOperation[], loss: Loss): Lives {
   const horizonNs = horizonOf(operations, loss.revision);
+  const raisedBy = raiseOf(operations, loss.revision);
   const first: HistoryOperation[] = [];
   const second: HistoryOperation[] = [];
   let [kept, gone] = [0, 0];
@@ -42,12 +43,12 @@ export function livesOf(operations: readonly HistoryOperation[], loss: Loss): Li
       if (ret === null || ret > loss.lostNs) continue;
       first.push(operation);
       if (ret < horizonNs) second.push(operation);
-    } else if (revision > revisionsRaisedBy) {
+    } else if (revision > revisionsRaisedByMin) {
       if (!expectsTheLost(operation)) second.push(operation);
     } else {
       first.push(operation);
       const isKept = revision <= loss.revision;
-      if (isKept) second.push(raised(operation));
+      if (isKept) second.push(raised(operation, raisedBy));
       if (!isEffectiveWrite(operation)) continue;
       if (isKept) kept++;
       else gone++;
@@ -78,14 +79,24 @@ function horizonOf(operations: readonly HistoryOperation[], revision: number): n
   return horizonNs;
 }
 
-function raised(operation: HistoryOperation): HistoryOperation {
+/** By the first answer of the restored cluster, which is about something near the backup's revision. */
+function raiseOf(operations: readonly HistoryOperation[], savedRevision: number): number {
+  for (const { out } of operations) {
+    const revision = out.rev ?? out.mod ?? 0;
+    if (revision <= revisionsRaisedByMin) continue;
+    return Math.round((revision - savedRevision) / secondRevisions) * secondRevisions;
+  }
+  return revisionsRaisedByMin;
+}
+
+function raised(operation: HistoryOperation, raisedBy: number): HistoryOperation {
   const { rev, mod, ...out } = operation.out;
   return {
     ...operation,
     out: {
       ...out,
-      ...(rev === undefined ? {} : { rev: rev + revisionsRaisedBy }),
-      ...(mod === undefined ? {} : { mod: mod + revisionsRaisedBy }),
+      ...(rev === undefined ? {} : { rev: rev + raisedBy }),
+      ...(mod === undefined ? {} : { mod: mod + raisedBy }),
     },
   };
 }

@@ -8,7 +8,7 @@ import { judge } from '../../src/chaos/verdict.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
 import { evidence, key, loadFromNs, operation } from './evidence.js';
 
-const raised = 2 ** 32;
+const raised = 2 ** 32 + 1_900_000_000 * 2 ** 20;
 const loss = { revision: 2, lostNs: loadFromNs + 4_000 * 1e6 };
 
 /** Revision 2 was the last one in the backup; all was lost at 4,000 ms. */

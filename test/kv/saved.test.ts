@@ -1,5 +1,5 @@
 // What is saved of a store, and the store that is made of it for a new cluster: the same keys with the same
-// history, 2^32 revisions later, without what lived only as long as somebody was there.
+// history, at least 2^32 revisions later, without what lived only as long as somebody was there.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -14,8 +14,8 @@ import { Bench, bytes, command, openMachine, put, text, wholeRange } from './hel
 import { leasedBench, save, type Saved } from './saved-source.js';
 import { entriesOf, runLeg, storeOf, writeTo } from './snapshot-source.js';
 
-const raisedBy = 2 ** 32;
 const nowMs = 1_900_000_000_000;
+const raisedBy = 2 ** 32 + (nowMs / 1_000) * 2 ** 20;
 
 /** `batchBytes`: where batches end. */
 function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStore; restored: RestoredState } {
@@ -124,6 +124,20 @@ describe('a restored store', () => {
     }
   });
 
+  test('is above all that was written after an earlier restore, of whichever backup', () => {
+    const { state } = save(leasedBench().store);
+    const firstOf = (revision: number, atMs: number): number =>
+      new SavedWriter(new FakeStore(), { ...state, revision }, atMs, thisSoftware).end().revision;
+    const backups = [7, 2 ** 20 - 1, 3_000_000_000, firstOf(7, nowMs - 86_400_000)];
+    for (const wrong of backups) {
+      const written = firstOf(wrong, nowMs) + 10 * 500_000;
+      for (const right of backups) expect(firstOf(right, nowMs + 10_000)).toBeGreaterThan(written);
+    }
+    // Whatever the clock says.
+    expect(firstOf(7, 0)).toBe(7 + 2 ** 32);
+    expect(firstOf(7, 8e15)).toBeLessThan(0.6 * Number.MAX_SAFE_INTEGER);
+  });
+
   test('lets nobody read what was before the first revision that it knows', () => {
     const bench = new Bench();
     bench.runAll([put('a', '1')]);
@@ -161,7 +175,7 @@ describe('a restored store', () => {
     expect(stateAt(machine, other, revision)).toEqual(stateAt(bench.machine, store, revision));
     expect(machine.get('x')?.version).toBe(1);
     // Restored once more, from what was restored.
-    expect(openMachine(restore(save(other)).store).revision).toBe(revision + raisedBy);
+    expect(openMachine(restore(save(other)).store).revision).toBe(revision + 2 ** 32);
   });
 });
 

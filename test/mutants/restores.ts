@@ -23,10 +23,16 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'export const revisionsRaisedBy = 2 ** 32;',
-        replace: 'export const revisionsRaisedBy = 0;',
+        find: 'raiseOf(saved.revision, wallTimeMs);',
+        replace: '0;',
       },
     ],
+  },
+  {
+    id: 'BR1b',
+    name: 'a second restore has the revisions of the first',
+    test: saved('is above all that was written after an earlier restore, of whichever backup'),
+    edits: [{ file: writer, find: ' + behindSeconds * secondRevisions;', replace: ';' }],
   },
   {
     id: 'BR2',
@@ -53,7 +59,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'this.compactedRevision = saved.compactedRevision + revisionsRaisedBy;',
+        find: 'this.compactedRevision = saved.compactedRevision + this.raisedBy;',
         replace: 'this.compactedRevision = saved.compactedRevision;',
       },
     ],

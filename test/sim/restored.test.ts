@@ -9,7 +9,7 @@ import { type KvorumClient, KvorumError, type Lock } from '../../src/client/inde
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { saveFolderOf } from './survivors.js';
 import { torment, trouble } from './torment.js';
-import { raisedBy, type Restored, WrittenLedger } from './written-ledger.js';
+import { raisedByMin, raiseOf, type Restored, WrittenLedger } from './written-ledger.js';
 
 /** `KVORUM_SEEDS` asks for more. */
 const seeds = Math.max(12, Number(process.env['KVORUM_SEEDS'] ?? 0));
@@ -54,7 +54,7 @@ async function hold(load: Load, random: Prng, name: string): Promise<void> {
     if (lock === undefined) continue;
     const { token } = lock;
     // A holder of the old cluster may not have heard of its end: then only what it guards is safe.
-    const other = held.find((one) => one.isHeld && one.token > raisedBy === token > raisedBy);
+    const other = held.find((one) => one.isHeld && one.token > raisedByMin === token > raisedByMin);
     if (other !== undefined) wrong.push(`${c.now}: ${token} has the lock, and ${other.token} still has it`);
     held.push(lock);
     for (let j = 0; j < 4 && !load.isOver; j++) {
@@ -78,7 +78,7 @@ async function watch(kv: KvorumClient, watcher: Watcher): Promise<void> {
   const { entries, resyncs } = watcher;
   for await (const { kind, isFirst, reason, revision, events } of kv.watch({ prefix: 'data/' })) {
     if (kind === 'resync' && isFirst) {
-      resyncs.push(`${reason} ${revision > raisedBy ? 'new' : 'old'}`);
+      resyncs.push(`${reason} ${revision > raisedByMin ? 'new' : 'old'}`);
       entries.clear();
     }
     for (const { keyText, entry } of events) {
@@ -251,6 +251,7 @@ describe('a cluster that was lost and restored', () => {
     await using c = await testCluster({ nodes: 2, seed: 1 });
     const kv = c.client();
     await kv.put('a', '1');
+    const raises = [0];
     for (let lives = 1; lives <= 3; lives++) {
       const { pieces } = await save(c, kv);
       await kv.put('b', '1');
@@ -260,10 +261,9 @@ describe('a cluster that was lost and restored', () => {
       await c.restore(pieces);
       expect(await waiting).toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
       expect(await kv.get('c')).toBeUndefined();
-      expect([(await kv.get('a'))?.modRevision, await kv.get('b')]).toEqual([
-        lives * raisedBy + 1,
-        undefined,
-      ]);
+      raises.push(raiseOf(c));
+      expect(raises[lives]).toBeGreaterThanOrEqual((raises[lives - 1] ?? NaN) + raisedByMin);
+      expect([(await kv.get('a'))?.modRevision, await kv.get('b')]).toEqual([raiseOf(c) + 1, undefined]);
     }
     // @ts-expect-error: one piece is no array of pieces.
     await expect(c.restore(new Uint8Array(3))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });

@@ -1,12 +1,13 @@
 // What clients of a test cluster wrote and were told, over its end and its new beginning, and what of it must
-// be in the history of the new one. Revisions tell which of the two gave them: the new one's are 2^32 higher.
+// be in the history of the new one. Revisions tell which of the two gave them: the new one's are at least
+// 2^32 higher.
 
 import { KvorumError } from '../../src/client/index.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import type { TestCluster } from '../../src/sim/index.js';
 import { factsOf } from '../../src/sim/run/store-facts.js';
 
-export const raisedBy = 2 ** 32;
+export const raisedByMin = 2 ** 32;
 
 export interface Write {
   readonly key: string;
@@ -57,29 +58,32 @@ export class WrittenLedger {
 
   /** What is wrong, in words, with the history that the new cluster has. */
   judge(c: TestCluster): string[] {
+    const raisedBy = raiseOf(c);
     const versions = historyOf(c);
     const places = new Map<string, Version[]>();
     for (const version of versions) {
       const name = nameOf(version);
       places.set(name, [...(places.get(name) ?? []), version]);
     }
-    const wrong = this.writes.flatMap((write) => this.judgeWrite(write, places.get(nameOf(write)) ?? []));
+    const wrong = this.writes.flatMap((write) =>
+      this.judgeWrite(write, places.get(nameOf(write)) ?? [], raisedBy),
+    );
     const written = new Set(this.writes.map(nameOf));
     const invented = versions.filter((version) => !written.has(nameOf(version)));
     return [...wrong, ...invented.map((version) => `nobody wrote ${JSON.stringify(version)}`)];
   }
 
-  private judgeWrite(write: Write, found: readonly Version[]): string[] {
+  private judgeWrite(write: Write, found: readonly Version[], raisedBy: number): string[] {
     const { revision, outcome, calledMs, value } = write;
     const words = (what: string): string[] => [
       `${what}: ${JSON.stringify(write)}, in history at ${found.map((one) => one.revision).join(', ')}`,
     ];
     if (revision !== undefined) {
-      const isLate = revision > raisedBy && calledMs < (this.restored?.atMs ?? 0);
+      const isLate = revision > raisedByMin && calledMs < (this.restored?.atMs ?? 0);
       if (isLate) return words('a call to the old cluster was done by the new one');
-      const isGuardOld = write.token !== undefined && write.token > raisedBy !== revision > raisedBy;
+      const isGuardOld = write.token !== undefined && write.token > raisedByMin !== revision > raisedByMin;
       if (isGuardOld) return words('it was guarded by a lock of the old cluster');
-      const place = this.placeOf(revision);
+      const place = this.placeOf(revision, raisedBy);
       const isThere = found.some((one) => one.revision === place);
       if (typeof place === 'number' && !isThere) return words(`it must be at revision ${place}`);
       if (place === 'lost' && value !== undefined && found.length > 0)
@@ -92,12 +96,18 @@ export class WrittenLedger {
   }
 
   /** Where an acknowledged write must be now. */
-  private placeOf(revision: number): number | 'lost' | 'anywhere' {
+  private placeOf(revision: number, raisedBy: number): number | 'lost' | 'anywhere' {
     const { through = 0, isAll = true } = this.restored ?? {};
-    if (revision > raisedBy) return revision;
+    if (revision > raisedByMin) return revision;
     if (revision <= through) return revision + raisedBy;
     return isAll ? 'lost' : 'anywhere';
   }
+}
+
+/** Of the restored cluster: no story has as many revisions as the steps in which they are raised. */
+export function raiseOf(c: TestCluster): number {
+  const newest = Math.max(...c.nodes.map((node) => c.status(node).revision ?? 0));
+  return newest - (newest % 2 ** 20);
 }
 
 function nameOf({ key, value }: Pick<Write, 'key' | 'value'>): string {
@@ -111,6 +121,6 @@ function historyOf(c: TestCluster): Version[] {
     for (const record of [...machine.removedHistory(), ...machine.records()]) records.set(record.key, record);
   }
   return factsOf([...records.values()])
-    .filter(({ revision, key }) => revision > raisedBy && key.startsWith('data/'))
+    .filter(({ revision, key }) => revision > raisedByMin && key.startsWith('data/'))
     .map(({ revision, key, value, deleted }) => ({ revision, key, value: deleted ? undefined : value }));
 }

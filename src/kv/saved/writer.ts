@@ -33,8 +33,10 @@ import { hashTableRecord } from '../tables/table.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
-/** What revisions rise by: no cluster has written so much since its last backup. */
-export const revisionsRaisedBy = 2 ** 32;
+/** What revisions rise by at least: no cluster has written so much since its last backup. */
+export const revisionsRaisedByMin = 2 ** 32;
+/** They rise by a multiple of this, which is more than a cluster writes in a second. */
+export const secondRevisions = 2 ** 20;
 /** Longer than a session lives, and than one may be opened ahead of its time. */
 const passedMs = kvLimits.sessionLifeMs + kvLimits.sessionAheadMsMax + 1;
 
@@ -46,6 +48,17 @@ export interface RestoredState {
   readonly revision: Revision;
   readonly formatLevel: number;
   readonly clusterTimeMs: number;
+}
+
+/**
+ * Whoever has restored the wrong backup restores another one, which knows nothing of the cluster in between.
+ * Only the clock does: so revisions go on above those that a cluster would have which had always written as
+ * fast as can be. A clock beyond the year 2106 counts as that, and leaves half of all revisions.
+ */
+function raiseOf(revision: Revision, wallTimeMs: number): number {
+  const seconds = Math.min(Math.floor(wallTimeMs / 1_000), 2 ** 32);
+  const behindSeconds = Math.max(0, seconds - Math.floor(revision / secondRevisions));
+  return revisionsRaisedByMin + behindSeconds * secondRevisions;
 }
 
 interface SavedChange extends KeyChange {
@@ -65,6 +78,7 @@ export class SavedWriter {
   private readonly compactedRevision: Revision;
   private readonly clusterTimeMs: number;
   private readonly wallTimeMs: number;
+  private readonly raisedBy: number;
   private revision: Revision;
   private lastRevision: Revision = 0;
   /** Of all current keys: as they are, and as they were. */
@@ -93,14 +107,15 @@ export class SavedWriter {
     checkKnownLevel(saved.formatLevel, software, 'the backup is of');
     this.store = store;
     this.saved = saved;
+    this.raisedBy = raiseOf(saved.revision, wallTimeMs);
     // Below it a state knows of no compaction, and there is one now.
     this.formatLevel = Math.max(saved.formatLevel, software.commandLevels.compact);
-    this.compactedRevision = saved.compactedRevision + revisionsRaisedBy;
+    this.compactedRevision = saved.compactedRevision + this.raisedBy;
     this.clusterTimeMs = saved.clusterTimeMs + passedMs;
     this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);
-    this.revision = saved.revision + revisionsRaisedBy;
+    this.revision = saved.revision + this.raisedBy;
     this.supersededBytes = saved.supersededBytes;
-    if (this.revision + revisionsRaisedBy > Number.MAX_SAFE_INTEGER || saved.index === 0) {
+    if (this.revision + revisionsRaisedByMin > Number.MAX_SAFE_INTEGER || saved.index === 0) {
       throw notWhole(`entry ${saved.index} and revision ${saved.revision} are of no state`);
     }
   }
@@ -127,7 +142,7 @@ export class SavedWriter {
       for (const version of part.versions) this.takeVersion(version);
     } else {
       for (const moment of part.moments) {
-        this.addMoment({ ...moment, revision: moment.revision + revisionsRaisedBy });
+        this.addMoment({ ...moment, revision: moment.revision + this.raisedBy });
       }
     }
   }
@@ -187,12 +202,12 @@ export class SavedWriter {
     const hash = deleted ? none : hashRecord(key, value, createRevision, revision, version, leaseId);
     // Field by field: spreading takes ten times as long, and this is made for every version.
     const raised: SavedVersion = {
-      revision: revision + revisionsRaisedBy,
+      revision: revision + this.raisedBy,
       sub,
       key,
       deleted,
       value,
-      createRevision: deleted ? 0 : createRevision + revisionsRaisedBy,
+      createRevision: deleted ? 0 : createRevision + this.raisedBy,
       version,
       leaseId,
     };
@@ -267,8 +282,8 @@ export class SavedWriter {
     return hashRecord(
       key,
       value,
-      createRevision - revisionsRaisedBy,
-      modRevision - revisionsRaisedBy,
+      createRevision - this.raisedBy,
+      modRevision - this.raisedBy,
       version,
       leaseId,
     );
