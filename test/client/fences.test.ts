@@ -62,6 +62,7 @@ test('updates, history and leases are changed under a lock that is held, and und
     for (const write of writes) {
       expect(await errorOf(write(old))).toMatchObject({ ...refused, details: { token: lock.token } });
     }
+    expect((await errorOf(lease.revoke({ guard: old, signal: AbortSignal.abort() }))).code).toBe('ABORTED');
     await c.advance(3 * ttlMs);
     expect((await kv.getWithRevision('a')).revision).toBe(revision);
     expect([lease.isAlive, (await kv.leases()).length]).toEqual([true, 3]);

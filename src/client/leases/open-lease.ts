@@ -109,7 +109,7 @@ export class OpenLease implements Lease, KeptLease {
     try {
       if ((await this.refusal) === undefined) await this.#calls.revoke(this.id, options);
     } catch (error) {
-      const isRefused = KvorumError.is(error, 'GUARD_FAILED') || KvorumError.is(error, 'INVALID_ARGUMENT');
+      const isRefused = KvorumError.is(error) && error.outcome === 'none';
       if (!isRefused) this.close(revoked);
       throw error;
     }

@@ -13,8 +13,9 @@ export interface Lease extends LeaseState, AsyncDisposable {
    * Ends the lease, and deletes its keys at one revision. One that has ended already is no error. Fails as
    * `put` does; then it ends by itself. `await using` does the same and never fails.
    *
-   * With a `guard` the cluster is asked first and `signal` aborts afterwards: after GUARD_FAILED the lease is
-   * kept as before.
+   * With a `guard` the cluster is asked first and `signal` aborts afterwards: after GUARD_FAILED, and any
+   * other error with the outcome `none`, the lease is kept as before. After `unknown` it is given up,
+   * whatever the guard would have said.
    */
   revoke(options?: WriteOptions): Promise<void>;
 }

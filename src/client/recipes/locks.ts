@@ -72,7 +72,9 @@ export class Locks {
     try {
       patience.endWith(signal, (cause) => new KvorumError('ABORTED', `lock ${name} was aborted`, { cause }));
       if (waitMs !== undefined && waitMs > 0) {
-        patience.endAfter(this.#engine, waitMs, () => this.#late(name, waitMs));
+        patience.endAfter(this.#engine, waitMs, () =>
+          heldError(name, `others held it for ${waitMs} ms`, { waitMs }),
+        );
       }
       if (patience.end !== undefined) throw patience.end;
       if (wish.lease !== undefined) return await this.#standWith(wish.lease, wish, value, blockers, patience);
@@ -91,7 +93,7 @@ export class Locks {
           if (isOver) throw error;
           const refusal = await patience.race(lease.refusal);
           if (!triesAgain(refusal, isLost, hasStood)) throw refusal ?? error;
-          hasStood ||= refusal === undefined;
+          hasStood ||= refusal === undefined && waitMs !== 0;
         }
       }
     } finally {
@@ -116,9 +118,7 @@ export class Locks {
     try {
       patience.endWith(lease.signal, lost);
       if (waitMs === 0 && this.#turns.isTaken(line.key) && lease.isAlive) {
-        throw new KvorumError('TIMEOUT', `lock ${name}: another task with the same lease came first`, {
-          details: { operation: 'lock', name, waitMs },
-        });
+        throw heldError(name, 'another task with the same lease came first', { waitMs });
       }
       const awaited = this.#inLine(
         line,
@@ -149,12 +149,13 @@ export class Locks {
       throw error;
     }
   }
+}
 
-  #late(name: string, waitMs: number): KvorumError {
-    return new KvorumError('TIMEOUT', `lock ${name}: others held it for ${waitMs} ms`, {
-      details: { operation: 'lock', name, waitMs },
-    });
-  }
+/** Others have the lock, and whoever wanted it waits no longer. */
+function heldError(name: string, fact: string, details: { waitMs: number; token?: Revision }): KvorumError {
+  return new KvorumError('TIMEOUT', `lock ${name}: ${fact}`, {
+    details: { operation: 'lock', name, ...details },
+  });
 }
 
 /**
@@ -175,9 +176,7 @@ function onlyIfFree(name: string, blockers: Blockers): Blockers {
   return (before) => {
     const [holder] = blockers(before);
     if (holder === undefined) return [];
-    throw new KvorumError('TIMEOUT', `lock ${name}: it is held under token ${holder.token}`, {
-      details: { operation: 'lock', name, waitMs: 0, token: holder.token },
-    });
+    throw heldError(name, `it is held under token ${holder.token}`, { waitMs: 0, token: holder.token });
   };
 }
 

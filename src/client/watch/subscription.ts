@@ -56,8 +56,8 @@ const moveMsMax = 1_000;
 /** Nodes that do not know of watches are asked so often: others may be newer. */
 const strangersMax = 8;
 /**
- * A restore raises revisions by 2^32 (kv/saved/writer.ts); a watch sees that less what was written after the
- * backup. To a node it is history that is gone, like any other.
+ * A restore raises revisions by 2^32 or more (kv/saved/writer.ts); a watch sees that less what was written
+ * after the backup. To a node it is history that is gone, like any other.
  */
 const restoredLeapMin = 2 ** 31;
 
@@ -233,9 +233,7 @@ export class Subscription {
         this.set = { revision: frame.revision, isFirst: true };
         // One that was cut off is asked for again, and is still for the reason of the first.
         this.setReason ??= frame.reason;
-        if (this.place !== undefined && frame.revision - this.place.revision >= restoredLeapMin) {
-          this.setReason = 'restored';
-        }
+        if (isRestoredSince(this.place, frame.revision)) this.setReason = 'restored';
         this.sink.began(frame.revision);
         return undefined;
       case 'entries':
@@ -287,4 +285,9 @@ function eventOf(change: WatchedChange, modRevision: Revision): WatchEvent {
   const entry =
     version === 0 ? undefined : new Entry({ key, value, createRevision, modRevision, version, leaseId });
   return new WatchEvent(key, modRevision, entry, previous && new Entry(previous));
+}
+
+/** Who stands at the beginning has seen nothing that a restore could undo. */
+function isRestoredSince(place: WatchPosition | undefined, revision: Revision): boolean {
+  return place !== undefined && place.revision > 0 && revision - place.revision >= restoredLeapMin;
 }
