@@ -18,11 +18,11 @@ export interface HandshakesOptions {
 /** Between two beginnings. A handshake takes 2 ms of a processor, and the loop has other work. */
 const pauseMs = 3;
 /**
- * A pause goes on for up to so many turns of the loop while connections arrive. Node accepts one in a turn:
+ * A pause goes on for up to this long while connections arrive. Node accepts one in a turn:
  * with a handshake in each, a crowd would wait in the system's queue, where the oldest goes first, and
  * everybody would have given up before his turn.
  */
-const arrivalTurnsMax = 32;
+const arrivalsMsMax = 20;
 /** One that takes longer waits for the other side. That costs nothing, and must keep nobody out. */
 const busyMsMax = 100;
 
@@ -87,14 +87,14 @@ export class Handshakes {
     this.running.add(next);
     setTimeout(() => this.makeRoom(next), busyMsMax);
     this.isPausing = true;
-    setTimeout(() => this.endPause(arrivalTurnsMax), pauseMs);
+    setTimeout(() => this.endPause(performance.now() + arrivalsMsMax), pauseMs);
     this.options.begin(next);
   }
 
-  private endPause(turnsLeft: number): void {
-    if (this.hasArrived && turnsLeft > 0) {
+  private endPause(latestMs: number): void {
+    if (this.hasArrived && performance.now() < latestMs) {
       this.hasArrived = false;
-      setImmediate(() => this.endPause(turnsLeft - 1));
+      setImmediate(() => this.endPause(latestMs));
       return;
     }
     this.isPausing = false;

@@ -62,6 +62,6 @@ test('connections that arrive are accepted before the next handshake, but cannot
     for (const run of due.splice(0)) run();
     vi.advanceTimersByTime(3);
   }
-  expect(all.length).toBeGreaterThan(30);
+  expect(all.length).toBeGreaterThan(5);
   expect(begun[1]).toBe(all.at(-1));
 });

@@ -45,7 +45,7 @@ export interface StartPlace {
  * the folder is refused with.
  */
 export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<StartPlace> {
-  checkJoinFlags(flags);
+  checkFlags(flags);
   const { ownFolderAt } = await import('../../server/members/local-folder.js');
   const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
   const known = dataDirectory === undefined ? undefined : ownFolderAt(dataDirectory);
@@ -81,6 +81,9 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
   };
 }
 
+/** A day: a time without a leader is no reason to fall silent. */
+const lookTimeoutMs = 86_400_000;
+
 /**
  * With `--join`: says how far the node is until it has caught up, also when an earlier start has joined.
  * Never rejects.
@@ -93,7 +96,7 @@ export async function followJoin(
   if (flags.join === undefined) return;
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
   const look = async ({ members }: KvorumClient): Promise<CatchUpLook | undefined> => {
-    const all = await members.list({ timeoutMs: joinTimeoutMs, signal });
+    const all = await members.list({ timeoutMs: lookTimeoutMs, signal });
     const { nodeId, commitIndex, appliedIndex } = server.status();
     const own = all.find(({ id }) => id === nodeId);
     return own && { ...own, commitIndex, appliedIndex, snapshotBytes: server.snapshotBytes() };
@@ -106,7 +109,7 @@ export async function followJoin(
   }
 }
 
-function checkJoinFlags({ join, token, replace, learner, restore }: PlaceFlags): void {
+function checkFlags({ join, token, replace, learner, restore }: PlaceFlags): void {
   if (join !== undefined && restore !== undefined) {
     throw new UsageError(
       '--restore begins a cluster, --join enters one that is there: leave out one of them',

@@ -119,6 +119,8 @@ async function runStart(flags: StartFlags): Promise<void> {
   let backup: BackupFile | undefined;
   try {
     if (flags.restore !== undefined) {
+      // Before a large file is read in vain.
+      (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
       const { openBackupFile } = await import('../../server/backup/file.js');
       backup = await openBackupFile(flags.restore, stopping.signal);
     }

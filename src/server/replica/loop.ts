@@ -90,7 +90,7 @@ export class RaftLoop {
 
   /**
    * Feeds one input to the core and carries out its output. Returns it for what the caller asked
-   * (`proposal`).
+   * (`proposal`). The time is written into `input`.
    */
   step(input: LoopInput): Output | undefined {
     if (this.halted) return undefined;
