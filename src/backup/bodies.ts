@@ -13,7 +13,7 @@
 //
 // Must never give out a version that no store can hold.
 
-import { joinWords, writeByteString, writeWord } from '../base/bytes.js';
+import { numberAt, writeByteString, writeNumber, writeWord } from '../base/bytes.js';
 import { kvLimits } from '../kv/commands.js';
 import type { HistoryPlace } from '../kv/records/schema.js';
 import type { SavedVersion } from '../kv/saved/types.js';
@@ -58,7 +58,7 @@ function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
   writeWord(body, sub, at + 8);
   body[at + 12] = version.deleted ? deleted : written;
   body.writeUInt16BE(key.length, at + 13);
-  const next = writeByteString(body, key, at + headBytes);
+  const next = writeByteString(body, at + headBytes, key);
   if (version.deleted) return next;
   writeNumber(body, version.createRevision, next);
   writeNumber(body, version.version, next + 8);
@@ -89,7 +89,7 @@ export function checkVersions(
   for (let at = 0; at < body.length;) {
     const end = endOfVersion(body, at);
     if (typeof end === 'string') return end;
-    const revision = readNumber(body, at);
+    const revision = numberAt(body, at);
     const sub = body.readUInt32BE(at + 8);
     const follows = revision > last || (revision === last && sub > lastSub);
     if (!follows || revision > revisionMax) return `${revision}.${sub} comes after ${last}.${lastSub}`;
@@ -134,7 +134,7 @@ export function decodeVersions(body: Buffer): SavedVersion[] {
 }
 
 function readVersion(body: Buffer, at: number): SavedVersion {
-  const revision = readNumber(body, at);
+  const revision = numberAt(body, at);
   const sub = body.readUInt32BE(at + 8);
   const next = at + headBytes + body.readUInt16BE(at + 13);
   const key = body.toString('latin1', at + headBytes, next);
@@ -149,9 +149,9 @@ function readVersion(body: Buffer, at: number): SavedVersion {
     key,
     deleted: false,
     value: body.subarray(next + writtenBytes, end),
-    createRevision: readNumber(body, next),
-    version: readNumber(body, next + 8),
-    leaseId: readNumber(body, next + 16),
+    createRevision: numberAt(body, next),
+    version: numberAt(body, next + 8),
+    leaseId: numberAt(body, next + 16),
   };
 }
 
@@ -169,10 +169,10 @@ export function encodeMoments(moments: readonly Moment[]): Uint8Array {
 export function decodeMoments(body: Buffer): Moment[] | string {
   if (body.length % momentBytes !== 0) return 'it ends within a moment';
   return Array.from({ length: body.length / momentBytes }, (_, at) => ({
-    revision: readNumber(body, momentBytes * at),
-    clusterTimeMs: readNumber(body, momentBytes * at + 8),
-    wallTimeMs: readNumber(body, momentBytes * at + 16),
-    supersededBytes: readNumber(body, momentBytes * at + 24),
+    revision: numberAt(body, momentBytes * at),
+    clusterTimeMs: numberAt(body, momentBytes * at + 8),
+    wallTimeMs: numberAt(body, momentBytes * at + 16),
+    supersededBytes: numberAt(body, momentBytes * at + 24),
   }));
 }
 
@@ -185,7 +185,7 @@ export function encodeTotals({ versions, deletions, moments, bytes }: BackupTota
 export function decodeTotals(body: Buffer): BackupTotals | string {
   if (body.length !== totalsBytes) return `its end has ${body.length} bytes, not ${totalsBytes}`;
   const [versions = 0, deletions = 0, moments = 0, bytes = 0] = [0, 8, 16, 24].map((at) =>
-    readNumber(body, at),
+    numberAt(body, at),
   );
   return { versions, deletions, moments, bytes };
 }
@@ -199,14 +199,4 @@ export function addVersions(totals: BackupTotals, versions: readonly SavedVersio
   }
   const count = totals.versions + totals.deletions + versions.length;
   return { ...totals, versions: count - deletions, deletions, bytes };
-}
-
-function writeNumber(target: Buffer, value: number, offset: number): void {
-  target.writeUInt32BE(Math.floor(value / 0x1_0000_0000), offset);
-  target.writeUInt32BE(value >>> 0, offset + 4);
-}
-
-/** Larger than any number that was written, if it is damaged: the check of the frame tells. */
-function readNumber(source: Buffer, offset: number): number {
-  return joinWords(source.readUInt32BE(offset), source.readUInt32BE(offset + 4));
 }

@@ -2,6 +2,8 @@
 // JavaScript string whose every code unit is one byte (0-255), because such strings hash fast in a Map and
 // compare with `<` in byte order. Text never becomes a ByteString by itself: it is encoded as UTF-8 first.
 
+import { assert } from './assert.js';
+
 /** A string in which each code unit is one byte, 0 to 255. Compares in byte order with `<`. */
 export type ByteString = string;
 
@@ -106,11 +108,19 @@ export function writeWord(target: Uint8Array, value: number, at: number): void {
   target[at + 3] = value;
 }
 
+/** Writes an integer of 0 .. 2^53-1 in 8 bytes, big endian. */
+export function writeNumber(target: Buffer, value: number, offset: number): void {
+  const isWord = value >>> 0 === value;
+  assert((isWord || value >= 0) && offset + 8 <= target.length, 'a number does not fit into its record');
+  writeWord(target, isWord ? 0 : Math.floor(value / 0x1_0000_0000), offset);
+  writeWord(target, value | 0, offset + 4);
+}
+
 /** Up to this length a loop is done before a call of Node's own code has begun. */
 const shortBytesMax = 24;
 
 /** Into room that is known to be there. Returns where it ends. */
-export function writeByteString(target: Buffer, text: ByteString, at: number): number {
+export function writeByteString(target: Buffer, at: number, text: ByteString): number {
   const { length } = text;
   if (length > shortBytesMax) return at + target.write(text, at, 'latin1');
   for (let i = 0; i < length; i++) target[at + i] = text.charCodeAt(i);

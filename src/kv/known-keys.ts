@@ -158,7 +158,7 @@ class Ring {
     writeWord(records, slot, at + slotAt);
     writeWord(records, key.length, at + keyLengthAt);
     records[at + isUsedAt] = 0;
-    writeByteString(records, key, at + keyAt);
+    writeByteString(records, at + keyAt, key);
     return at;
   }
 

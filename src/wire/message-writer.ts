@@ -106,7 +106,7 @@ export class MessageWriter {
 
   byteString(value: ByteString): void {
     this.beginBinary(value.length);
-    this.end = writeByteString(this.buffer, value, this.end);
+    this.end = writeByteString(this.buffer, this.end, value);
   }
 
   /** The header of so many bytes, and room for them. */

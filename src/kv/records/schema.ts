@@ -15,7 +15,6 @@
 // Numbers are big endian, so that the order of V is the order of history. Must never read a record it does
 // not understand: wrong lengths, kinds and numbers are CORRUPT.
 
-import { assert } from '../../base/assert.js';
 import {
   asBuffer,
   joinWords,
@@ -23,6 +22,7 @@ import {
   pooledBytes,
   signedWordAt,
   wordAt,
+  writeNumber,
   writeWord,
   type ByteString,
 } from '../../base/bytes.js';
@@ -523,14 +523,6 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
     compactedRevision: isPlain ? 0 : readNumber(bytes, 72, appliedKey),
     supersededBytes: isPlain ? 0 : readNumber(bytes, 80, appliedKey),
   };
-}
-
-/** Writes an integer of 0 .. 2^53-1 in 8 bytes. */
-export function writeNumber(target: Buffer, value: number, offset: number): void {
-  const isWord = value >>> 0 === value;
-  assert((isWord || value >= 0) && offset + 8 <= target.length, 'a number does not fit into its record');
-  writeWord(target, isWord ? 0 : Math.floor(value / 0x1_0000_0000), offset);
-  writeWord(target, value | 0, offset + 4);
 }
 
 /** Throws CORRUPT for a number of 2^53 or more. */

@@ -1,18 +1,10 @@
 // What the versions of a group have superseded, by place alone: so that compaction need not read history to
 // find out what is superfluous in it. A help of this store only, which it can do without.
 
-import { asBuffer, writeWord, type ByteString } from '../../base/bytes.js';
+import { asBuffer, writeNumber, writeWord, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from './record-check.js';
-import {
-  corrupt,
-  readNumber,
-  rotten,
-  supersededPrefix,
-  versionKey,
-  writeNumber,
-  type HistoryPlace,
-} from './schema.js';
+import { corrupt, readNumber, rotten, supersededPrefix, versionKey, type HistoryPlace } from './schema.js';
 
 /** A version or deletion, and what it superseded; 0, 0 when that was nothing. */
 export interface Superseding extends HistoryPlace {

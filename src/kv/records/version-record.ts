@@ -10,6 +10,7 @@ import {
   signedWordAt,
   wordAt,
   writeByteString,
+  writeNumber,
   writeWord,
   type ByteString,
 } from '../../base/bytes.js';
@@ -24,7 +25,6 @@ import {
   versionKey,
   versionPrefix,
   writeMilestones,
-  writeNumber,
   type Head,
   type Version,
 } from './schema.js';
@@ -69,7 +69,7 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
   writeWord(target, version.previousValueBytes, at + 39);
   writeNumber(target, version.historyLength, at + 43);
   writeWord(target, checkOfVersion(version), at + versionCheckOffset);
-  const skipsAt = writeByteString(target, key, at + versionHeaderBytes);
+  const skipsAt = writeByteString(target, at + versionHeaderBytes, key);
   writeMilestones(target, skips, skipsAt);
   if (value.length > 0) target.set(value, skipsAt + milestoneBytes * skips.length);
 }

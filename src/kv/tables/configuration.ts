@@ -2,11 +2,11 @@
 // a store is the state of includes them, and whoever is given the state must be given them too. One record,
 // or none in a cluster whose members have never changed.
 
-import { asBuffer, type ByteString } from '../../base/bytes.js';
+import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { Hash64 } from '../../base/hash.js';
 import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { configurationPrefix, corrupt, readNumber, rotten, writeNumber } from '../records/schema.js';
+import { configurationPrefix, corrupt, readNumber, rotten } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';

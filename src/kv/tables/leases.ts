@@ -5,11 +5,11 @@
 // or write under it.
 
 import { defined } from '../../base/assert.js';
-import { asBuffer, pooledBytes, type ByteString } from '../../base/bytes.js';
+import { asBuffer, pooledBytes, writeNumber, type ByteString } from '../../base/bytes.js';
 import { kvLimits, type KeptCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corrupt, leasePrefix, readNumber, rotten, writeNumber } from '../records/schema.js';
+import { corrupt, leasePrefix, readNumber, rotten } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';

@@ -2,11 +2,11 @@
 // revision, and from an age to what of history is older. Bounded: where there are too many, the older ones
 // are told less exactly, to a five hundredth of their age.
 
-import { asBuffer, type ByteString } from '../../base/bytes.js';
+import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corrupt, momentPrefix, readNumber, rotten, withoutPrefix, writeNumber } from '../records/schema.js';
+import { corrupt, momentPrefix, readNumber, rotten, withoutPrefix } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';

@@ -5,7 +5,7 @@
 // owner must neither change a session nor hear anything of it. All decisions follow from entries alone.
 // Source: dissertation §6.3.
 
-import { asBuffer, type ByteString } from '../../base/bytes.js';
+import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import { wordsByNumber } from '../../base/words.js';
 import {
@@ -19,15 +19,7 @@ import {
 } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
 import type { RecordKind } from '../records/record-kind.js';
-import {
-  corrupt,
-  readNumber,
-  rotten,
-  sessionKey,
-  sessionPrefix,
-  withoutPrefix,
-  writeNumber,
-} from '../records/schema.js';
+import { corrupt, readNumber, rotten, sessionKey, sessionPrefix, withoutPrefix } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';

@@ -73,6 +73,6 @@ export class Batch {
 /** The bytes of a key, for a call that is done with them when it returns. */
 export function lentKey(key: ByteString): Buffer {
   const room = keyRooms[key.length] ?? Buffer.allocUnsafe(key.length);
-  writeByteString(room, key, 0);
+  writeByteString(room, 0, key);
   return room;
 }

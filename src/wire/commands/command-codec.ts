@@ -2,7 +2,7 @@
 // verbatim; every node reads the same bytes as the same command, for ever (layout.ts). Limits are those of
 // the store, the same on every node.
 
-import { asBuffer, pooledBytes } from '../../base/bytes.js';
+import { asBuffer, pooledBytes, writeByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import {
   clientCommand,
@@ -26,7 +26,6 @@ import {
   readUint,
   repeatedTextReader,
   uintBytes,
-  writeText,
   writeUint,
   type Codec,
   type Findings,
@@ -112,7 +111,7 @@ export function encodeCommand(command: Command): Uint8Array {
   const fieldsAt = numberAt + operationHeaderBytes;
   const bytes = pooledBytes(fieldsAt + codec.size(operation));
   bytes[0] = guard === undefined ? clientNumber : guardedNumber;
-  writeText(bytes, sessionIdAt, session.sessionId);
+  writeByteString(bytes, sessionIdAt, session.sessionId);
   writeUint(bytes, createdAt, session.createdClusterTimeMs);
   writeUint(bytes, sequenceAt, session.sequence);
   writeUint(bytes, acknowledgedAt, session.acknowledgedThrough);
@@ -210,7 +209,7 @@ function checkLeaderCommand(bytes: Buffer, at: number, end: number, number: numb
 function writeGuard(into: Buffer, at: number, { key, createRevision }: Guard): void {
   writeUint(into, at, createRevision);
   into.writeUInt16LE(key.length, at + uintBytes);
-  writeText(into, at + guardBytes, key);
+  writeByteString(into, at + guardBytes, key);
 }
 
 /** Where it ends. */

@@ -1,5 +1,6 @@
 // The bytes of operations on keys, which stand alone or as steps of a transaction.
 
+import { writeByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import {
   kvLimits,
@@ -17,7 +18,6 @@ import {
   readText,
   readUint,
   uintBytes,
-  writeText,
   writeUint,
   type Codec,
   type Findings,
@@ -45,7 +45,7 @@ export const keyCodecs: {
     write: (into, at, { key, value, condition, leaseId }) => {
       into.writeUInt16LE(key.length, at);
       into.writeUInt32LE(value.length, at + 2);
-      const valueAt = writeText(into, at + 6, key);
+      const valueAt = writeByteString(into, at + 6, key);
       into.set(value, valueAt);
       const conditionAt = valueAt + value.length;
       writeCondition(into, conditionAt, condition);
@@ -80,7 +80,7 @@ export const keyCodecs: {
     size: ({ key, condition }) => 2 + key.length + conditionBytes(condition),
     write: (into, at, { key, condition }) => {
       into.writeUInt16LE(key.length, at);
-      writeCondition(into, writeText(into, at + 2, key), condition);
+      writeCondition(into, writeByteString(into, at + 2, key), condition);
     },
     check: (bytes, at, end, flags) => {
       checkRoom(at, 2, end);
@@ -105,7 +105,7 @@ export const keyCodecs: {
     write: (into, at, { start, end = '' }) => {
       into.writeUInt16LE(start.length, at);
       into.writeUInt16LE(end.length, at + 2);
-      writeText(into, writeText(into, at + 4, start), end);
+      writeByteString(into, writeByteString(into, at + 4, start), end);
     },
     check: (bytes, at, end, flags) => {
       if (flags > hasEnd) malformed(`a deleteRange has no flags ${flags}`);

@@ -12,7 +12,7 @@
 //                         the order of the flags
 
 import { assert } from '../../base/assert.js';
-import { hasByteString, joinWords, writeByteString, type ByteString } from '../../base/bytes.js';
+import { hasByteString, joinWords, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
 
@@ -86,11 +86,6 @@ export function checkUint(bytes: Buffer, at: number, name: string, min = 0): voi
 /** Throws `PROTOCOL` unless so many bytes follow `at` before `end`. */
 export function checkRoom(at: number, bytes: number, end: number): void {
   if (at + bytes > end) malformed('it ends too early');
-}
-
-/** Returns where it ends. */
-export function writeText(into: Buffer, at: number, text: ByteString): number {
-  return writeByteString(into, text, at);
 }
 
 export function readText(bytes: Buffer, at: number, end: number): ByteString {

@@ -6,11 +6,12 @@
 //
 // An anonymous command has no stamp.
 
+import { writeByteString } from '../../base/bytes.js';
 import type { PrincipalName } from '../../kv/commands.js';
 import type { Software } from '../../kv/format-level.js';
 import { stampBytesMax } from '../limits.js';
 import { isOfClient } from './command-codec.js';
-import { malformed, repeatedTextReader, writeText } from './layout.js';
+import { malformed, repeatedTextReader } from './layout.js';
 
 const principalKind = 1;
 const readName = repeatedTextReader();
@@ -24,7 +25,7 @@ export function stampBytes(principal: PrincipalName | undefined): number {
 export function writeStamp(into: Buffer, at: number, principal: PrincipalName | undefined): number {
   if (principal === undefined) return at;
   into[at] = principalKind;
-  return writeText(into, at + 1, principal);
+  return writeByteString(into, at + 1, principal);
 }
 
 /**

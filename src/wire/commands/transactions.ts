@@ -9,7 +9,7 @@
 //   mutate:       as a put; its flags say how, and the value is the operand
 //   putStamped:   as a put, whose key is the prefix
 
-import { asBuffer, type ByteString } from '../../base/bytes.js';
+import { asBuffer, writeByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { wordsByNumber } from '../../base/words.js';
 import {
@@ -41,7 +41,6 @@ import {
   readText,
   readUint,
   uintBytes,
-  writeText,
   writeUint,
   type Codec,
   type Findings,
@@ -100,7 +99,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     size: ({ key }) => 2 + key.length,
     write: (into, at, { key }) => {
       into.writeUInt16LE(key.length, at);
-      writeText(into, at + 2, key);
+      writeByteString(into, at + 2, key);
     },
     check: (bytes, at, end, flags) => {
       if (flags !== 0) malformed(`a get has no flags ${flags}`);
@@ -369,7 +368,7 @@ function pairBytes(key: ByteString, value: Uint8Array): number {
 function writePair(into: Buffer, at: number, key: ByteString, value: Uint8Array): void {
   into.writeUInt16LE(key.length, at);
   into.writeUInt32LE(value.length, at + 2);
-  into.set(value, writeText(into, at + 6, key));
+  into.set(value, writeByteString(into, at + 6, key));
 }
 
 function checkPair(bytes: Buffer, at: number, end: number, keyBytesMin: number, keyBytesMax: number): number {
@@ -399,7 +398,7 @@ function spanOf(of: ByteString | KeySpan): KeySpan {
 function writeSpan(into: Buffer, at: number, start: ByteString, end: ByteString): number {
   into.writeUInt16LE(start.length, at);
   into.writeUInt16LE(end.length, at + 2);
-  return writeText(into, writeText(into, at + 4, start), end);
+  return writeByteString(into, writeByteString(into, at + 4, start), end);
 }
 
 function checkSpan(bytes: Buffer, at: number, end: number, withEnd: boolean): number {
