@@ -40,11 +40,10 @@ export function pooledBytes(length: number): Buffer {
   return Buffer.allocUnsafe(length);
 }
 
-/** The bytes, or those of a text in UTF-8, in such room. */
-export function pooledCopy(value: string | Uint8Array): Buffer {
-  if (typeof value === 'string') return Buffer.from(value);
-  const copy = pooledBytes(value.length);
-  copy.set(value);
+/** The bytes in such room. */
+export function pooledCopy(bytes: Uint8Array): Buffer {
+  const copy = pooledBytes(bytes.length);
+  copy.set(bytes);
   return copy;
 }
 

@@ -2,7 +2,7 @@
 // engine takes, or throws INVALID_ARGUMENT or TOO_LARGE with the argument's name, what is allowed, and what
 // was given.
 
-import { copyBytes, pooledCopy, prefixEnd, toByteString, type ByteString } from '../base/bytes.js';
+import { copyBytes, prefixEnd, toByteString, toBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
@@ -141,7 +141,7 @@ function mayHaveFields(given: object, known: readonly string[]): boolean {
 
 function bytesOf(value: unknown, name: string): Uint8Array {
   if (typeof value === 'string') {
-    if (!loneSurrogate.test(value)) return pooledCopy(value);
+    if (!loneSurrogate.test(value)) return toBytes(value);
     throw invalid(`${name} contains half of a surrogate pair, which UTF-8 cannot carry; give bytes instead`);
   }
   // A proxy of bytes is an instance of Uint8Array as well, and has none.
@@ -191,13 +191,13 @@ export function boundOf(value: unknown, name: string): ByteString {
 }
 
 /**
- * The value's bytes, as they are now: the caller may change its array afterwards, the write must not. They
- * share their memory with others, so a caller is given a copy of them.
+ * The value's bytes, as they are now: the caller may change its array afterwards, the write must not. Not
+ * in Buffer's shared pool, which the caller reaches through the `buffer` of any small Buffer.
  */
 export function valueOf(value: unknown, name = 'value'): Uint8Array {
   const bytes = bytesOf(value, name);
   const { valueBytesMax } = storeLimits;
-  if (bytes.length <= valueBytesMax) return typeof value === 'string' ? bytes : pooledCopy(bytes);
+  if (bytes.length <= valueBytesMax) return typeof value === 'string' ? bytes : copyBytes(bytes);
   const message = `${name} has ${bytes.length} bytes, its limit is ${valueBytesMax}; split it over keys`;
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax: valueBytesMax } });
 }

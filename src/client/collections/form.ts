@@ -1,7 +1,7 @@
 // The form of a collection's values: schema, codec and version together, between what callers have and the
 // bytes of a key. Must never let a value be written that could not be read again.
 
-import { concatBytes, copyBytes, toByteString, toBytes } from '../../base/bytes.js';
+import { concatBytes, toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
 import { valueOf } from '../arguments.js';
 import { errorOfKey } from '../call-errors.js';
@@ -51,7 +51,7 @@ export class Form<Value, Input> {
       throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), fact, error);
     }
     if (!('isKept' in this.#codec && this.#codec.isKept(value, made))) {
-      this.#expectReadable(operation, key, copyBytes(valueOf(body)));
+      this.#expectReadable(operation, key, valueOf(body));
     }
     return this.#version === 1 && !isMarked(body) ? body : marked(body, this.#version);
   }
