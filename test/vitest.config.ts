@@ -7,7 +7,8 @@ export default defineConfig({
     root: new URL('..', import.meta.url).pathname,
     include: ['test/**/*.test.ts'],
     pool: 'forks',
-    maxWorkers: 2,
+    // One more than two cores: tests of real processes wait much of their time.
+    maxWorkers: 3,
     testTimeout: testTimeoutMs,
     hookTimeout: testTimeoutMs,
     teardownTimeout: testTimeoutMs,
