@@ -136,7 +136,12 @@ test('a cluster whose machines are all gone begins again with its backup', async
     return all.length === 3 && all.every(({ role }) => role === 'voter');
   };
   await until(() => isWhole().catch(() => false), 'all three to vote');
-  expect((await agreedStatus(client)).nodes).toHaveLength(3);
+  // The leader lists them as soon as the entry is in its log; clients are told when it is applied.
+  const agreed = await until(async () => {
+    const status = await agreedStatus(client);
+    return status.nodes.length > 1 ? status : undefined;
+  }, 'the client to hear of the new voters');
+  expect(agreed.nodes).toHaveLength(3);
 
   for (const { child } of nodes) child.kill('SIGTERM');
   for (const { result } of nodes) expect((await result).code).toBe(0);
