@@ -64,6 +64,18 @@ export function prefixEnd(prefix: ByteString): ByteString | undefined {
   return undefined;
 }
 
+/** The position of the first of the sorted `keys` that is not below `key`; their number if there is none. */
+export function lowerBound(keys: readonly ByteString[], key: ByteString): number {
+  let low = 0;
+  let high = keys.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((keys[middle] as ByteString) < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** All parts one after the other in one new array. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   return parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts);

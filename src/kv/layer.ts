@@ -3,7 +3,7 @@
 // lived just long enough to be moved to V8's old generation, 700 bytes of garbage there for each put. Must
 // never give out a view into a block, but to the batch that is written of it.
 
-import { pooledBytes, wordAt, writeWord, type ByteString } from '../base/bytes.js';
+import { lowerBound, pooledBytes, wordAt, writeWord, type ByteString } from '../base/bytes.js';
 import type { KeySpan, Revision } from './commands.js';
 import { checkBytes, sealRecord } from './records/record-check.js';
 import {
@@ -263,15 +263,4 @@ function noteOf(superseded: SupersededRecord): StoreOperation {
 /** Byte order, which for ByteStrings is the order of `<`. */
 export function compareKeys(a: ByteString, b: ByteString): number {
   return a < b ? -1 : a > b ? 1 : 0;
-}
-
-function lowerBound(keys: readonly ByteString[], key: ByteString): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((keys[middle] as ByteString) < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -354,7 +354,61 @@ describe('a key written twice', () => {
   ])('%s', (_name, operation, key) => {
     expect(keyWrittenTwice(operation)).toBe(key);
   });
+
+  it('is found where two steps on one way clash, and nowhere else', () => {
+    const key = fc.string({ unit: fc.constantFrom('a', 'b', '\xff'), minLength: 1, maxLength: 3 });
+    const write = fc.oneof(
+      key.map((at) => step(put(at, '1'))),
+      key.map((at) => step(del(at))),
+      key.map((at) => stamp(at)),
+      fc.tuple(key, key).map(([start, more]) => step(deleteRange(start, start + more))),
+    );
+    const writes = fc.array(write, { maxLength: 3 });
+    const nested = fc.tuple(writes, writes).map(([success, failure]) => txn([], success, failure));
+    const steps = fc.array(fc.oneof({ arbitrary: write, weight: 3 }, nested), { maxLength: 6 });
+    const isFound = (success: TransactionStep[]): boolean =>
+      (keyWrittenTwice(txn([], success)) !== undefined) === waysOf(success).some(hasClash);
+    fc.assert(fc.property(steps, isFound), { numRuns: 3_000 });
+  });
+
+  it('is looked for among keys and prefixes without comparing each with each', () => {
+    const numbered = (make: (name: string) => TransactionStep): TransactionStep[] =>
+      Array.from({ length: 5_000 }, (_, at) => make(`${'x'.repeat(150)}${at}/`));
+    const puts = numbered((name) => step(put(`key/${name}`, '1')));
+    const stamps = numbered((name) => stamp(`log/${name}`));
+    const processorUs = (steps: TransactionStep[]): number => {
+      const before = process.cpuUsage();
+      expect(keyWrittenTwice(txn([], steps))).toBeUndefined();
+      return process.cpuUsage(before).user;
+    };
+    // 25 million comparisons of these take seconds.
+    expect(processorUs([...puts, ...stamps]) + processorUs([...stamps, ...puts])).toBeLessThan(1_000_000);
+  });
 });
+
+function waysOf(steps: readonly TransactionStep[]): TransactionStep[][] {
+  return steps.reduce<TransactionStep[][]>(
+    (ways, one) => {
+      const next = one.kind === 'transaction' ? [...waysOf(one.success), ...waysOf(one.failure)] : [[one]];
+      return ways.flatMap((way) => next.map((rest) => [...way, ...rest]));
+    },
+    [[]],
+  );
+}
+
+function hasClash(way: readonly TransactionStep[]): boolean {
+  const reaches = (one: TransactionStep, key: string): boolean => {
+    if (one.kind === 'putStamped') return key.startsWith(one.prefix);
+    if (one.kind === 'deleteRange') return key >= one.start && (one.end === undefined || key < one.end);
+    return 'key' in one && one.key === key;
+  };
+  const firstKey = (one: TransactionStep): string =>
+    one.kind === 'putStamped' ? one.prefix : 'key' in one ? one.key : 'start' in one ? one.start : '';
+  const clashes = (a: TransactionStep, b: TransactionStep): boolean =>
+    (a.kind === 'put' || (a.kind === 'putStamped' && b.kind !== 'putStamped')) &&
+    (reaches(a, firstKey(b)) || reaches(b, firstKey(a)));
+  return way.some((a, at) => way.some((b, other) => at !== other && clashes(a, b)));
+}
 
 function withoutWrites({ compare, success, failure }: TransactionOperation): TransactionOperation {
   const reads = (steps: readonly TransactionStep[]): TransactionStep[] =>

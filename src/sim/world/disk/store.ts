@@ -4,7 +4,7 @@
 // visible to reads or not. Outlives the processes that use it. Source: src/kv/store.ts.
 
 import { assert, assertNever } from '../../../base/assert.js';
-import type { ByteString } from '../../../base/bytes.js';
+import { lowerBound, type ByteString } from '../../../base/bytes.js';
 import type { Done } from '../../../base/env.js';
 import {
   pageWithin,
@@ -249,7 +249,7 @@ export class VirtualStore {
   }
 
   private position(key: ByteString): number {
-    return positionIn(this.keys, key);
+    return lowerBound(this.keys, key);
   }
 
   private later(process: VirtualProcess, meanUs: number, action: () => void, minUs = 5): void {
@@ -269,24 +269,12 @@ function selected(
   values: ReadonlyMap<ByteString, Uint8Array>,
   { start, end, limit, reverse, bytesMax }: StoreRange,
 ): readonly StoreRecord[] {
-  const first = positionIn(keys, start);
-  const last = positionIn(keys, end);
+  const first = lowerBound(keys, start);
+  const last = lowerBound(keys, end);
   const from = reverse ? Math.max(first, last - limit) : first;
   const to = reverse ? last : Math.min(last, first + limit);
   const found = keys.slice(from, Math.max(from, to));
   if (reverse) found.reverse();
   const records = found.map((key) => ({ key, value: values.get(key) as Uint8Array }));
   return pageWithin(records, bytesMax);
-}
-
-/** The position of the first key that is not below `key`. */
-function positionIn(keys: readonly ByteString[], key: ByteString): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((keys[middle] as ByteString) < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
