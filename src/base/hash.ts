@@ -34,8 +34,8 @@ export class Hash64 {
   bytes(bytes: Uint8Array, start = 0, end: number = bytes.length): this {
     const length = end - start;
     const whole = length & ~3;
-    const isCopied = isLittleEndian && length === bytes.length && length <= wordBytes.length;
-    if (isCopied) this.addWordsByCopy(bytes, whole >> 2);
+    if (isLittleEndian && length > wordBytes.length) this.addWordsInPieces(bytes, start, start + whole);
+    else if (isLittleEndian && length === bytes.length) this.addWordsByCopy(bytes, whole >> 2);
     else this.addWordsByByte(bytes, start, start + whole);
     this.length += whole >> 2;
     let rest = 0;
@@ -98,6 +98,13 @@ export class Hash64 {
     }
     this.high = high;
     this.low = low;
+  }
+
+  private addWordsInPieces(bytes: Uint8Array, start: number, end: number): void {
+    for (let at = start; at < end; at += wordBytes.length) {
+      const piece = bytes.subarray(at, Math.min(at + wordBytes.length, end));
+      this.addWordsByCopy(piece, piece.length >> 2);
+    }
   }
 
   private addWordsByCopy(bytes: Uint8Array, count: number): void {

@@ -22,9 +22,10 @@ const packr = new Packr({
 });
 
 /**
- * Above this the packer's grown buffer is given up after use, so that one large value does not stay for ever.
+ * After a larger message the packer's grown buffer is given up. One with the largest value must be below: it
+ * would grow to four times that again for each.
  */
-const scratchBytesMax = 1_048_576;
+const scratchBytesMax = 1_572_864;
 
 /**
  * The value as msgpack, in bytes of its own. The packer works in one buffer that is used again and the result

@@ -7,8 +7,11 @@ import { pooledCopy, writeByteString, type ByteString } from '../base/bytes.js';
 /** The longest header of an array. */
 const headerBytesMax = 5;
 const firstBytes = 65_536;
-/** A buffer that has grown beyond is given up after its message, so that one large value does not stay. */
-const keptBytesMax = 1_048_576;
+/**
+ * A buffer that has grown beyond is given up after its message. One for the largest value stays: V8 answers
+ * every few megabytes of new buffers with a full collection.
+ */
+const keptBytesMax = 3 * 1_048_576;
 
 export class MessageWriter {
   private buffer = Buffer.allocUnsafeSlow(firstBytes);
