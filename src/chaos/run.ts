@@ -20,6 +20,7 @@ import type {
 import { Injector, type FaultRecord } from './faults/injector.js';
 import type { Loss } from './faults/loss.js';
 import type { Links } from './links.js';
+import { keysThatStay } from './load/leaseholder.js';
 import { describe } from './load/load.js';
 import type { LoadReport } from './load/messages.js';
 import { lookOnceMore } from './load/shop.js';
@@ -27,6 +28,7 @@ import { Observer, type Leadership, type NodePhase, type ObservedNode, type Trou
 import type { FinalShelves, OrderRecord } from './orders.js';
 import type { ChaosPlan } from './plan.js';
 import type { HeldRecord } from './held.js';
+import type { LeasedRecord } from './leased.js';
 import type { WatchedRecord } from './watched.js';
 import { counted } from './words.js';
 
@@ -74,6 +76,10 @@ export interface ChaosEvidence {
   readonly watched: readonly WatchedRecord[];
   /** Of all holders of the run's one lock. */
   readonly held: readonly HeldRecord[];
+  /** Of all leaseholders. */
+  readonly leased: readonly LeasedRecord[];
+  /** Keys of leases that did not go after all faults were over; `undefined`: they could not be read. */
+  readonly leasedKeysLeft: readonly string[] | undefined;
   /** `undefined`: it could not be read. */
   readonly finalShelves: FinalShelves | undefined;
   readonly faults: readonly FaultRecord[];
@@ -103,6 +109,8 @@ export interface ChaosEvidence {
 
 const formTimeoutMs = 60_000;
 const convergeTimeoutMs = 90_000;
+/** Many times the longest lease: its time stands still while a leader gets no processor, or there is none. */
+const expiryTimeoutMs = 90_000;
 /** The longest operation, and what closing takes. */
 const loadStopTimeoutMs = 12_000;
 const keyLifeMs = 12_000;
@@ -124,6 +132,8 @@ export class ChaosRun {
   private readonly orders: OrderRecord[] = [];
   private readonly watched: WatchedRecord[] = [];
   private readonly held: HeldRecord[] = [];
+  private readonly leased: LeasedRecord[] = [];
+  private leasedKeysLeft: readonly string[] | undefined;
   private finalShelves: FinalShelves | undefined;
   private readonly faults: FaultRecord[] = [];
   private readonly exits: UnexpectedExit[] = [];
@@ -231,7 +241,18 @@ export class ChaosRun {
   ): ChaosEvidence {
     const { plan, clients, keys } = this.options;
     const seen = this.earlier === undefined ? [this.observer] : [this.earlier, this.observer];
-    const { operations, orders, watched, held, finalShelves, faults, exits, noticed } = this;
+    const {
+      operations,
+      orders,
+      watched,
+      held,
+      leased,
+      leasedKeysLeft,
+      finalShelves,
+      faults,
+      exits,
+      noticed,
+    } = this;
     return {
       ...part,
       plan,
@@ -241,6 +262,8 @@ export class ChaosRun {
       orders,
       watched,
       held,
+      leased,
+      leasedKeysLeft,
       finalShelves,
       faults,
       ...(this.loss === undefined ? {} : { loss: this.loss }),
@@ -344,6 +367,9 @@ export class ChaosRun {
       case 'held':
         for (const record of report.held) this.held.push(record);
         return;
+      case 'leased':
+        for (const record of report.leased) this.leased.push(record);
+        return;
       case 'failed':
         this.fail(`load process ${id} failed: ${report.message}`);
         return;
@@ -396,7 +422,7 @@ export class ChaosRun {
    * given up at the first key that it does not answer for.
    */
   private async readAll({ kind }: Convergence): Promise<string[]> {
-    const { nodes, tls, onPhase, onOperations } = this.options;
+    const { nodes, tls, keyPrefix, onPhase, onOperations } = this.options;
     const keys = [...new Set(this.operations.map(({ k }) => k))].sort();
     onPhase(`reading ${counted(keys.length, 'key')} once more`);
     const unread: string[] = [];
@@ -417,6 +443,10 @@ export class ChaosRun {
         }
       }
       this.finalShelves = await this.lookAtShelves(client);
+      if (kind === 'converged') {
+        const { signal } = this.interrupting;
+        this.leasedKeysLeft = await keysThatStay(client, `${keyPrefix}leased/`, expiryTimeoutMs, signal);
+      }
     } finally {
       await client.close();
     }

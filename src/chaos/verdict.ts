@@ -17,6 +17,7 @@ import { livesOf, ordersAfter, type Lives } from './lives.js';
 import { finalClient, type ChaosEvidence } from './run.js';
 import { testedOf, type Tested } from './tested.js';
 import { judgeHeld, revisionsOfHeld } from './held.js';
+import { judgeLeased, revisionsOfLeased } from './leased.js';
 import { judgeWatched } from './watched.js';
 import { counted, duration, grouped } from './words.js';
 
@@ -65,7 +66,7 @@ export function judge(evidence: ChaosEvidence): Verdict {
       'safety',
       ofHistory.map((check) => withLimits(evidence, check)),
     ),
-    ...about('safety', [transactions(evidence, lives), watches(evidence), locks(evidence)]),
+    ...about('safety', [transactions(evidence, lives), watches(evidence), locks(evidence), leases(evidence)]),
     ...about('safety', [agreement(evidence), ...damage(evidence), ...mirrored(evidence)]),
     ...about('liveness', [convergence(evidence), ...takenOver(evidence)]),
     ...about('processes', [processes(evidence)]),
@@ -170,15 +171,14 @@ function revisions({ operations }: ChaosEvidence): Judged {
   return judged('revisions', checkByRevisions(operations), words);
 }
 
-function exactlyOnce({ operations, orders, held, finalRevision }: ChaosEvidence): Judged {
+function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosEvidence): Judged {
   const name = 'exactly once';
-  const ofOrders = revisionsOf(orders);
-  const ofHeld = revisionsOfHeld(held);
-  const acknowledged = operations.filter(isEffectiveWrite).length + ofOrders.least + ofHeld.least;
-  const unknown =
-    operations.filter(({ op, out }) => op !== 'get' && out.st === 'unknown').length +
-    (ofOrders.most - ofOrders.least) +
-    (ofHeld.most - ofHeld.least);
+  let acknowledged = operations.filter(isEffectiveWrite).length;
+  let unknown = operations.filter(({ op, out }) => op !== 'get' && out.st === 'unknown').length;
+  for (const { least, most } of [revisionsOf(orders), revisionsOfHeld(held), revisionsOfLeased(leased)]) {
+    acknowledged += least;
+    unknown += most - least;
+  }
   const words = `${counted(acknowledged, 'acknowledged write')}, each with a revision of its own`;
   const check = judged(name, checkExactlyOnce(operations), words);
   if (check.result !== 'holds' || finalRevision === undefined) return check;
@@ -305,6 +305,20 @@ function locks({ held }: ChaosEvidence): Judged {
   const words =
     `${counted(times, 'time')} somebody had the lock, one after the other; ` +
     `${counted(writes, 'write')} under its guard, each by whoever had it then${late}`;
+  return { name, result: 'holds', words, proof: [] };
+}
+
+/** The keys of a lease are there while its holder may count on them, go at once, and do not stay. */
+function leases({ leased, leasedKeysLeft }: ChaosEvidence): Judged {
+  const name = 'leases';
+  const { problems, revoked, abandoned, looks, deletions } = judgeLeased(leased, leasedKeysLeft ?? []);
+  if (problems.length > 0) return violatedBy(name, problems);
+  if (looks === 0) return { name, result: 'skipped', words: 'none was looked at while alive', proof: [] };
+  const end = leasedKeysLeft === undefined ? 'the last look is missing' : 'no key was left in the end';
+  const words =
+    `${counted(revoked + abandoned, 'lease')} with keys, none ended early in ${counted(looks, 'look')}; ` +
+    `${grouped(revoked)} revoked, ${grouped(deletions)} of them seen to lose all keys at one revision; ` +
+    `${grouped(abandoned)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words, proof: [] };
 }
 

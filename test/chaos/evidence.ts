@@ -6,6 +6,7 @@ import { goods, piecesOfEach, type OrderRecord } from '../../src/chaos/orders.js
 import { makePlan } from '../../src/chaos/plan.js';
 import { finalClient, type ChaosEvidence } from '../../src/chaos/run.js';
 import type { HeldRecord } from '../../src/chaos/held.js';
+import type { LeasedRecord } from '../../src/chaos/leased.js';
 import type { WatchedRecord } from '../../src/chaos/watched.js';
 import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/file.js';
 
@@ -45,6 +46,11 @@ const soundHeld: readonly HeldRecord[] = [
     tries: 1,
     released: true,
   },
+];
+
+/** One lease that was revoked: two revisions more. */
+const soundLeased: readonly LeasedRecord[] = [
+  { name: 'c1.leaseholder/1', written: 'ok', looks: [{ found: 3, isAlive: true }], revoked: true },
 ];
 
 /** An operation at a time in milliseconds after the start of the load. */
@@ -106,6 +112,8 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
     orders: soundOrders,
     watched: soundWatched,
     held: soundHeld,
+    leased: soundLeased,
+    leasedKeysLeft: [],
     finalShelves: { ...fullShelves, ids: [] },
     faults: [
       fault(),
@@ -148,7 +156,7 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
     exits: [],
     noticed: [],
     convergence: { kind: 'converged', afterMs: 320 },
-    finalRevision: 6,
+    finalRevision: 8,
     unreadKeys: [],
     interrupted: false,
     loadFromNs,
@@ -178,5 +186,5 @@ export function busyEvidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
       operation(finalClient, { op: 'get', k }, 9_010 + i, 0.5, read),
     ];
   });
-  return evidence({ operations: [...soundOperations(), ...more.flat()], finalRevision: 46, ...part });
+  return evidence({ operations: [...soundOperations(), ...more.flat()], finalRevision: 48, ...part });
 }

@@ -126,7 +126,15 @@ describe('the report', () => {
   });
 
   test('tells when a run was cut short, did nothing, or did not recover', () => {
-    const empty = { operations: [], held: [], faults: [], phases: [], leaderships: [], finalRevision: 0 };
+    const empty = {
+      operations: [],
+      held: [],
+      leased: [],
+      faults: [],
+      phases: [],
+      leaderships: [],
+      finalRevision: 0,
+    };
     expect(report({ ...empty, interrupted: true, convergence: { kind: 'skipped' } })).toContain('Cut short');
     expect(report({ convergence: { kind: 'not', reason: 'no leader' } })).toContain(
       'did not come to one state',

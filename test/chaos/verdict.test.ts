@@ -34,7 +34,7 @@ describe('a verdict', () => {
   });
 
   test('a run in which nothing succeeded shows nothing', () => {
-    const none = { operations: [], orders: [], held: [], finalRevision: 0 };
+    const none = { operations: [], orders: [], held: [], leased: [], finalRevision: 0 };
     expect(judged(none).result).toBe('undecided');
     expect(judged(none).words).toMatch(/no operation succeeded \(0 operations through/);
     expect(judged({ ...none, interrupted: true }).result).toBe('interrupted');
@@ -46,6 +46,7 @@ describe('a verdict', () => {
       'transactions',
       'watches',
       'locks',
+      'leases',
     ];
     expect(named(judged(none), 'skipped')).toEqual(ofHistory);
     expect(named(judged({ leaderships: [] }), 'skipped')).toEqual(['replicas agree']);
@@ -104,9 +105,17 @@ describe('a verdict', () => {
     const [first] = evidence().held;
     if (first?.kind !== 'held') throw new Error('nobody has the lock');
     const held = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
-    const verdict = judged({ held, finalRevision: 8 });
+    const verdict = judged({ held, finalRevision: 10 });
     expect(named(verdict, 'violated')).toEqual(['locks']);
     expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(/c2\.holder had the lock/);
+  });
+
+  test('a lease that ended early is found, and one that never did', () => {
+    const leased = evidence().leased.map((record) => ({ ...record, looks: [{ found: 0, isAlive: true }] }));
+    expect(named(judged({ leased }), 'violated')).toEqual(['leases']);
+    expect(named(judged({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
+    const unread = judged({ leasedKeysLeft: undefined }).checks.find(({ name }) => name === 'leases');
+    expect(unread?.words).toMatch(/^1 lease with keys, .* the last look is missing$/);
   });
 
   test('a write that was applied twice is found by its versions and by the count', () => {
@@ -117,10 +126,10 @@ describe('a verdict', () => {
       mod: 5,
       ver: 2,
     });
-    expect(named(judged({ operations, finalRevision: 7 }), 'violated')).toContain('exactly once');
+    expect(named(judged({ operations, finalRevision: 9 }), 'violated')).toContain('exactly once');
     // Four acknowledged and two of the lock, one unknown: eight are too many, five too few.
-    expect(judged({ finalRevision: 7 }).result).toBe('holds');
-    for (const finalRevision of [5, 8]) {
+    expect(judged({ finalRevision: 9 }).result).toBe('holds');
+    for (const finalRevision of [7, 10]) {
       expect(named(judged({ finalRevision }), 'violated')).toEqual(['exactly once']);
     }
   });

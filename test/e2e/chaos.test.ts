@@ -155,6 +155,7 @@ describe('kvorum chaos', () => {
       const restored = checks.find(({ name }) => name === 'restored');
       expect(restored?.result, restored?.words).toBe('holds');
       expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
+      expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key was left in the end$/);
       const mirrored = checks.find(({ name }) => name === 'mirrored');
       expect([mirrored?.result, mirrored?.words]).toEqual(['holds', expect.stringContaining('copied anew')]);
     },

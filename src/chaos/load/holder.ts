@@ -15,9 +15,10 @@ export interface HolderSettings {
   readonly keyPrefix: string;
 }
 
-const ttlsMs = [1_500, 3_000];
-/** Nobody believes for longer that he has the lock when he hears nothing. */
-export const leaseTtlMsMax = Math.max(...ttlsMs);
+/** Of all leases of a run. */
+export const leaseTtlsMs = [1_500, 3_000];
+/** Nobody believes for longer that he has the lock, or a lease, when he hears nothing. */
+export const leaseTtlMsMax = Math.max(...leaseTtlsMs);
 const holdMsMax = 1_500;
 const waitMs = 8_000;
 const writeEveryMs = 60;
@@ -54,7 +55,7 @@ export class Holder {
 
   private async hold(client: KvorumClient, stopping: AbortSignal): Promise<void> {
     const { name: c, keyPrefix } = this.settings;
-    const ttlMs = this.prng.pick(ttlsMs);
+    const ttlMs = this.prng.pick(leaseTtlsMs);
     const began = this.clock.nowNs();
     const tries = (): number => 1 + Math.ceil((this.clock.nowNs() - began) / 1e6 / (ttlMs / 2));
     let lock: Lock;

@@ -10,10 +10,12 @@ import type { HistoryOperation, HistoryOutcome } from '../../sim/history/file.js
 import { readAgain } from '../credentials.js';
 import { pause, RunClock } from '../clock.js';
 import type { HeldRecord } from '../held.js';
+import type { LeasedRecord } from '../leased.js';
 import type { OrderRecord } from '../orders.js';
 import type { WatchedRecord } from '../watched.js';
 import type { LoadReport, LoadSettings } from './messages.js';
 import { Holder } from './holder.js';
+import { Leaseholder } from './leaseholder.js';
 import { ShopClient } from './shop.js';
 import { Watcher } from './watcher.js';
 
@@ -40,6 +42,7 @@ export class Load {
   private orders: OrderRecord[] = [];
   private watched: WatchedRecord[] = [];
   private held: HeldRecord[] = [];
+  private leased: LeasedRecord[] = [];
 
   constructor(settings: LoadSettings, report: (report: LoadReport) => void) {
     this.settings = settings;
@@ -59,7 +62,8 @@ export class Load {
       const loops = names.map((name) => this.loop(client, name, new Prng(seeds.uint32())));
       const shop = this.shop(client, new Prng(seeds.uint32()));
       const watching = this.watch(new Prng(seeds.uint32()));
-      await Promise.all([...loops, shop, watching, this.hold(new Prng(seeds.uint32()))]);
+      const holding = this.hold(new Prng(seeds.uint32()));
+      await Promise.all([...loops, shop, watching, holding, this.lease(client, new Prng(seeds.uint32()))]);
     } finally {
       clearInterval(timer);
       await client.close();
@@ -78,15 +82,17 @@ export class Load {
   }
 
   private flush(): void {
-    const { operations, orders, watched, held } = this;
+    const { operations, orders, watched, held, leased } = this;
     this.operations = [];
     this.orders = [];
     this.watched = [];
     this.held = [];
+    this.leased = [];
     if (operations.length > 0) this.report({ kind: 'operations', operations });
     if (orders.length > 0) this.report({ kind: 'orders', orders });
     if (watched.length > 0) this.report({ kind: 'watched', watched });
     if (held.length > 0) this.report({ kind: 'held', held });
+    if (leased.length > 0) this.report({ kind: 'leased', leased });
   }
 
   private async loop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
@@ -138,6 +144,18 @@ export class Load {
       },
     );
     return holder.run(this.stopping.signal);
+  }
+
+  private lease(client: KvorumClient, prng: Prng): Promise<void> {
+    const { id, keyPrefix } = this.settings;
+    const settings = { name: `${id}.leaseholder`, keyPrefix: `${keyPrefix}leased/` };
+    const leaseholder = new Leaseholder(client, settings, prng, {
+      clock: this.clock,
+      stopping: this.stopping.signal,
+      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.giveUp.signal }),
+      report: (record) => this.leased.push(record),
+    });
+    return leaseholder.run();
   }
 
   private drawKey(prng: Prng): string {

@@ -4,6 +4,7 @@
 import type { TlsOptions } from '../../client/index.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
 import type { HeldRecord } from '../held.js';
+import type { LeasedRecord } from '../leased.js';
 import type { OrderRecord } from '../orders.js';
 import type { WatchedRecord } from '../watched.js';
 
@@ -47,5 +48,6 @@ export type LoadReport =
   | { readonly kind: 'orders'; readonly orders: readonly OrderRecord[] }
   | { readonly kind: 'watched'; readonly watched: readonly WatchedRecord[] }
   | { readonly kind: 'held'; readonly held: readonly HeldRecord[] }
+  | { readonly kind: 'leased'; readonly leased: readonly LeasedRecord[] }
   /** An error that is not kvorum's: a bug, which the run must not hide. */
   | { readonly kind: 'failed'; readonly message: string };

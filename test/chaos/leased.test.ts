@@ -1,0 +1,63 @@
+// What became of the leases of a chaos run, as their holders report it.
+
+import { describe, expect, it } from 'vitest';
+import { judgeLeased, revisionsOfLeased, type LeasedRecord } from '../../src/chaos/leased.js';
+
+const alive = { found: 3, isAlive: true };
+const revoked: LeasedRecord = {
+  name: 'a/1',
+  written: 'ok',
+  looks: [alive, alive],
+  revoked: true,
+  afterRevoke: 0,
+  deletion: { revision: 9, before: 3, after: 0 },
+};
+const sound: readonly LeasedRecord[] = [
+  revoked,
+  // An answer that came late may show either.
+  { name: 'a/2', written: 'ok', looks: [alive, { found: 0, isAlive: false }], revoked: false },
+  { name: 'a/3', written: 'ok', looks: [{ found: 3, isAlive: false }], revoked: false },
+  // Nothing could be read after it.
+  { name: 'b/1', written: 'ok', looks: [], revoked: true },
+  { name: 'b/2', written: 'unknown', looks: [], revoked: true },
+  { name: 'b/3', written: 'fail', looks: [], revoked: false },
+];
+
+describe('leases', () => {
+  it('had their keys while they were alive, and lost them at once', () => {
+    expect(judgeLeased(sound, [])).toEqual({
+      problems: [],
+      revoked: 2,
+      abandoned: 2,
+      looks: 3,
+      deletions: 1,
+    });
+    expect(revisionsOfLeased(sound)).toEqual({ least: 6, most: 10 });
+  });
+
+  it.each<[Partial<LeasedRecord>, string]>([
+    [
+      { looks: [alive, { found: 0, isAlive: true }] },
+      'had 0 of its 3 keys while it was alive for its holder',
+    ],
+    [{ looks: [{ found: 2, isAlive: true }] }, 'had 2 of its 3 keys while it was alive for its holder'],
+    [{ looks: [{ found: 1, isAlive: false }] }, 'had 1 of its 3 keys, not all or none'],
+    [{ afterRevoke: 3 }, 'had 3 keys after it was revoked'],
+    [
+      { deletion: { revision: 9, before: 3, after: 2 } },
+      'did not lose all keys at once: 3 before revision 9, and 2 at it',
+    ],
+    [
+      { deletion: { revision: 9, before: 1, after: 0 } },
+      'did not lose all keys at once: 1 before revision 9, and 0 at it',
+    ],
+  ])('%j is refused', (wrong, words) => {
+    expect(judgeLeased([{ ...revoked, ...wrong }], []).problems).toEqual([`lease a/1 ${words}`]);
+  });
+
+  it('left a key behind', () => {
+    expect(judgeLeased(sound, ['a/2/0']).problems).toEqual([
+      'a/2/0 is still there, though nobody keeps its lease',
+    ]);
+  });
+});
