@@ -1,33 +1,14 @@
 // A shop with 100 books and 150 customers, twice: an order in steps, as most articles write it, and an order as one
 // transaction. Meanwhile one instance of the service in twenty ends in the middle of its work, and so does the leader of
-// the cluster, now and then. Runs without a server, in virtual time:
+// the cluster, now and then. Runs without a server, in virtual time; the orders are in `ordering.js`:
 //
 //   node examples/orders/orders.js
 
 import { testCluster } from 'kvorum/testing';
+import { orderAtOnce, orderInSteps } from './ordering.js';
 
 const books = 100;
 const customers = 150;
-
-/** Looks, takes one, writes it down. Between two of these lines anything may happen. */
-async function orderInSteps(kv, customer, mayEnd) {
-  const left = Number((await kv.get('stock/book')).text());
-  if (left === 0) return;
-  await kv.put('stock/book', String(left - 1));
-  mayEnd();
-  await kv.put(`orders/${customer}`, 'book');
-}
-
-/** The same lines. What it read has not changed when it writes, and all of it is written, or nothing. */
-async function orderAtOnce(kv, customer, mayEnd) {
-  await kv.transact(async (shop) => {
-    const left = Number((await shop.get('stock/book')).text());
-    if (left === 0) return;
-    shop.put('stock/book', String(left - 1));
-    mayEnd();
-    shop.put(`orders/${customer}`, 'book');
-  });
-}
 
 async function sell(name, order) {
   const cluster = await testCluster({ seed: 1 });

@@ -1,7 +1,13 @@
 // One client that buys and gives back, by transactions over several keys, and looks whether all of it adds
 // up. Must never record an operation as more certain than the library said.
 
-import { KvorumError, type CallOptions, type KvorumClient, type WriteStep } from '../../client/index.js';
+import {
+  KvorumError,
+  type CallOptions,
+  type KvorumClient,
+  type TransactionScope,
+  type WriteStep,
+} from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
 import type { RunClock } from '../clock.js';
 import { goods, piecesOfEach, type FinalShelves, type OrderRecord, type Shelves } from '../orders.js';
@@ -114,14 +120,8 @@ export class ShopClient {
   }
 
   private orderByReading(id: string, good: Good): Promise<boolean> {
-    const stock = this.keyOf(good);
-    return this.client.transact(async (scope) => {
-      const left = Number((await scope.get(stock))?.text());
-      if (left === 0) return false;
-      scope.put(stock, String(left - 1));
-      scope.put(this.orderKeyOf(id), good);
-      return true;
-    }, this.optionsOfCall());
+    const keys = { stock: this.keyOf(good), order: this.orderKeyOf(id) };
+    return this.client.transact((scope) => orderWithin(scope, keys, good), this.optionsOfCall());
   }
 
   /** Takes a piece and does the rest, if there is one. */
@@ -175,6 +175,19 @@ export class ShopClient {
   private orderKeyOf(id: string): string {
     return `${this.settings.keyPrefix}orders/${id}`;
   }
+}
+
+/** The transaction of `examples/orders/ordering.js`, as a test makes sure. Whether there was a piece. */
+export async function orderWithin(
+  scope: TransactionScope,
+  keys: { readonly stock: string; readonly order: string },
+  good: Good,
+): Promise<boolean> {
+  const left = Number((await scope.get(keys.stock))?.text());
+  if (left === 0) return false;
+  scope.put(keys.stock, String(left - 1));
+  scope.put(keys.order, good);
+  return true;
 }
 
 /** Stock, and the number of orders at the same revision. */
