@@ -271,7 +271,8 @@ export interface Leases {
   /**
    * Keeps up what `register` writes under the lease that it is given. When the lease is lost it is called
    * again with another one, until that has worked. Resolves when it has for the first time; what it throws
-   * then ends the call. Fails as `lease` does.
+   * then ends the call. A `guard` is judged with each lease: once it has failed nothing is registered again.
+   * Fails as `lease` does.
    */
   keep(register: RegisterFunction, options: LeaseOptions): Promise<Registration>;
 

@@ -1,6 +1,6 @@
 // Leases on a cluster in virtual time: what lives as long as its client, and not much longer.
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Kvorum, Lease } from '../../src/client/index.js';
 import type { TestCluster } from '../../src/sim/index.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
@@ -183,6 +183,25 @@ test('what is registered is registered again after a loss', () =>
     expect(await kv.get('services/a')).toBeUndefined();
     await cluster.advance(10_000);
     expect(await kv.leases()).toEqual([]);
+  }));
+
+test('what is registered under a guard is registered again only while that holds', () =>
+  withCluster(async (kv, cluster) => {
+    const guard = await kv.lock('jobs');
+    const register = (lease: Lease): Promise<unknown> => kv.put('services/a', 'here', { lease });
+    const registration = await kv.keep(register, { ttlMs: 2_000, guard });
+    await registration.lease?.revoke();
+    await cluster.waitFor(() => registration.lease !== undefined);
+    await guard.release();
+    await registration.lease?.revoke();
+    await cluster.advance(1_000);
+    const { revision } = await kv.getWithRevision('services/a');
+    const range = vi.spyOn(kv, 'range');
+    await cluster.advance(5_000);
+    expect(registration.lease).toBeUndefined();
+    expect(await kv.getWithRevision('services/a')).toEqual({ entry: undefined, revision });
+    // Each grant that is refused asks who has the lock.
+    expect(range).not.toHaveBeenCalled();
   }));
 
 test('a key with a time of its own goes after it, and never before', () =>

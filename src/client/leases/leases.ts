@@ -132,7 +132,8 @@ export class Leases {
       await lease[Symbol.asyncDispose]();
       throw error;
     }
-    return new KeptRegistration(this.#engine, register, lease, () => this.grant(ttlMs, { timeoutMs: ttlMs }));
+    const again = { timeoutMs: ttlMs, guard: options.guard };
+    return new KeptRegistration(this.#engine, register, lease, () => this.grant(ttlMs, again));
   }
 
   /**
@@ -240,6 +241,8 @@ class KeptRegistration implements Registration {
       }
     } catch (error) {
       if (KvorumError.is(error, 'CLOSED')) return;
+      // The guard of the grant, which never holds again. `register` may have other ones each time.
+      if (lease === undefined && KvorumError.is(error, 'GUARD_FAILED')) return;
     }
     await lease?.[Symbol.asyncDispose]();
     const againMs = Math.min(againMsMin * 2 ** this.#failures++, againMsMax);

@@ -35,7 +35,10 @@ export type RegisterFunction = (lease: Lease) => Promise<unknown> | unknown;
 
 /** What `keep` holds up. */
 export interface Registration extends AsyncDisposable {
-  /** The lease that it is under now; `undefined` between a loss and the next one. */
+  /**
+   * The lease that it is under now; `undefined` between a loss and the next one, and for good when the
+   * `guard` has refused that.
+   */
   readonly lease: Lease | undefined;
   /** Ends it, and deletes what was registered. Never fails. */
   close(): Promise<void>;
