@@ -73,7 +73,6 @@ import type {
 import { MembersOfCluster } from './members/members.js';
 import { PagedRange } from './range.js';
 import { getAt, getOf, readAt, readOf } from './read-requests.js';
-import { guardError } from './recipes/line.js';
 import { Recipes } from './recipes/recipes.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
 import { leaderAddressOf, readStatus } from './status.js';
@@ -138,7 +137,7 @@ export class KvorumClient implements Kvorum {
       join: (request, options) => this.#ask<'join'>(request, options),
     });
     this.#timedKeys = new TimedKeys(engine, (ttlMs, options) => this.#leases.grantUnkept(ttlMs, options));
-    this.#recipes = new Recipes(this, engine, this.#leases);
+    this.#recipes = new Recipes(this, engine, this.#leases, timeoutMs);
   }
 
   async put(key: BytesLike, value: BytesLike, options: PutOptions = check.noOptions): Promise<PutResult> {
@@ -552,7 +551,7 @@ export class KvorumClient implements Kvorum {
   ): Promise<EngineAnswers[Kind] | KvorumError> {
     const answer = await this.#call<Kind>(request, options);
     return answer instanceof KvorumError && answer.code === 'GUARD_FAILED'
-      ? guardError(this, guard, answer)
+      ? this.#recipes.guardFailed(guard, answer)
       : answer;
   }
 

@@ -250,7 +250,7 @@ export interface LockOptions {
    * together with `lease`.
    */
   readonly ttlMs?: number | undefined;
-  /** Hold the lock by this lease: one write less to take and to release it. Default: by one of its own. */
+  /** A lease of this client to hold it by: one write less to take and to release it. Default: its own. */
   readonly lease?: LeaseState | undefined;
   /** Give up after so long, with TIMEOUT; 0: unless it is free now. 0 .. 2^31-1; default: never. */
   readonly waitMs?: number | undefined;

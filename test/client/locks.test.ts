@@ -1,7 +1,7 @@
 // Locks and elections on a cluster in virtual time: who has what, in which order, and what a holder can do
 // that has lost it without knowing.
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Lock, type LockOptions } from '../../src/client/index.js';
 import { Line } from '../../src/client/recipes/line.js';
 import { Patience } from '../../src/client/recipes/patience.js';
@@ -189,6 +189,92 @@ describe('a lock', () => {
       expect(await lease.keys()).toEqual([]);
     }));
 
+  test('is not taken from its holder by attempts with the same lease that were given up', () =>
+    withCluster(async (_, cluster) => {
+      const kv = cluster.client({ name: 'cut' });
+      const lease = await kv.lease({ ttlMs: 60_000 });
+      const txn = kv.txn.bind(kv);
+      let third: Promise<Lock> | undefined;
+      // It comes right behind the write by which the first attempt leaves the line.
+      vi.spyOn(kv, 'txn').mockImplementation((transaction, options) => {
+        if (transaction.success?.some((step) => 'delete' in step)) third ??= kv.lock('jobs', { lease });
+        return txn(transaction, options);
+      });
+      cluster.partition(['cut'], nodes);
+      for (const waitMs of [10, 10]) {
+        expect((await errorOf(kv.lock('jobs', { lease, waitMs }))).code).toBe('TIMEOUT');
+      }
+      cluster.heal();
+      await cluster.waitFor(() => third !== undefined);
+      const lock = await third;
+      await cluster.advance(1_000);
+      expect(await kv.range().all()).toMatchObject([{ createRevision: lock?.token }]);
+    }));
+
+  test('is refused by the lease of another client', () =>
+    withCluster(async (kv, cluster) => {
+      const [other, lease] = [cluster.client(), await kv.lease({ ttlMs: 10_000 })];
+      const lock = await kv.lock('jobs', { lease });
+      const calls = [
+        () => other.lock('jobs', { lease }),
+        () => other.tryLock('jobs', { lease }),
+        () => other.withLock('jobs', () => undefined, { lease }),
+      ];
+      for (const call of calls) {
+        const { code, message } = await errorOf(call());
+        expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('another client')]);
+      }
+      await kv.put('state', '', { guard: lock });
+    }));
+
+  test.each([
+    { what: 'bytes', keys: 3, valueBytes: 800_000 },
+    { what: 'keys', keys: 5_001, valueBytes: 0 },
+  ])('is taken, as a barrier is passed, above more $what than a transaction reads', ({ keys, valueBytes }) =>
+    withCluster(async (kv) => {
+      const value = new Uint8Array(valueBytes);
+      const steps = Array.from({ length: keys }, (_, i) => ({ put: `users/data/${i}`, value }));
+      await kv.batch(steps.slice(0, 2));
+      await kv.batch(steps.slice(2));
+      const first = await kv.lock('users');
+      expect(await kv.tryLock('users')).toBeUndefined();
+      const second = kv.lock('users');
+      await first.release();
+      await (await second).release();
+      await Promise.all([0, 1].map(() => kv.barrier('users', { parties: 2 })));
+    }),
+  );
+
+  test('whose key was deleted is over when its guard fails', () =>
+    withCluster(async (kv) => {
+      const lock = await kv.lock('jobs');
+      const { key, token, signal } = lock;
+      await errorOf(kv.put('state', '', { guard: { key: 'other/1', token } }));
+      await errorOf(kv.put('state', '', { guard: { key, token: token + 1 } }));
+      expect(lock.isHeld).toBe(true);
+      await kv.delete(key);
+      const error = await errorOf(kv.put('state', '', { guard: lock }));
+      expect(error.message).toMatch('nobody holds it now');
+      expect([lock.isHeld, signal.reason]).toMatchObject([false, { code: 'GUARD_FAILED' }]);
+      await lock.release();
+      expect(await kv.leases()).toEqual([]);
+    }));
+
+  test('is not said to be free when that could not be looked up', () =>
+    withCluster(async (_, cluster) => {
+      const kv = cluster.client({ name: 'cut' });
+      const old = await kv.lock('jobs');
+      await old.release();
+      await kv.lock('jobs');
+      const range = kv.range.bind(kv);
+      vi.spyOn(kv, 'range').mockImplementation((options) => {
+        cluster.partition(['cut'], nodes);
+        return range(options);
+      });
+      const { code, message } = await errorOf(kv.put('state', '', { guard: old }));
+      expect([code, message]).toEqual(['GUARD_FAILED', expect.not.stringContaining('nobody holds')]);
+    }));
+
   test('does not interfere with one whose name begins with its name, nor with keys there', () =>
     withCluster(async (kv) => {
       await kv.put('a/b', 'data');
@@ -315,6 +401,20 @@ describe('a lock that is only tried', () => {
       expect(await kv.tryLock('jobs', { lease })).toBeDefined();
       await lease.revoke();
       expect((await errorOf(kv.tryLock('jobs', { lease }))).code).toBe('LEASE_NOT_FOUND');
+    }));
+
+  test('by a lease that is given fails in the time of a call when nobody answers, each time', () =>
+    withCluster(async (kv, cluster) => {
+      const cut = cluster.client({ name: 'cut', timeoutMs: 2_000 });
+      const lease = await cut.lease({ ttlMs: 30_000 });
+      cluster.partition(['cut'], nodes);
+      for (let time = 0; time < 2; time++) {
+        expect((await errorOf(cut.tryLock('jobs', { lease }))).code).toBe('UNAVAILABLE');
+      }
+      cluster.heal();
+      await cut.get('state');
+      await (await cut.lock('jobs', { lease })).release();
+      expect(await kv.count()).toBe(0);
     }));
 
   test('is not taken for held when nobody answers', () =>

@@ -8,7 +8,7 @@ import { wireLimits } from '../../wire/limits.js';
 import { isAborted, listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Moment } from '../engine/liveness.js';
-import type { CallOptions, WriteOptions } from '../options.js';
+import type { CallOptions, LeaseState, WriteOptions } from '../options.js';
 import { LeaseKeeper } from './keeper.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
@@ -47,6 +47,8 @@ export class Leases {
   readonly #calls: ClusterCalls;
   readonly #keeper: LeaseKeeper;
   readonly #open = new Set<OpenLease>();
+  /** Also those that have ended. */
+  readonly #own = new WeakSet<LeaseState>();
   readonly #leaseCalls: LeaseCalls = {
     revoke: (id, options) => this.#revoke(id, options),
     keys: (id, options) => this.keysOf(id, options),
@@ -61,6 +63,11 @@ export class Leases {
 
   get hasOpen(): boolean {
     return this.#open.size > 0;
+  }
+
+  /** Whether it is a lease of this client, or was. */
+  owns(lease: LeaseState): boolean {
+    return this.#own.has(lease);
   }
 
   /** `timeoutMs`: for all of it. */
@@ -154,6 +161,7 @@ export class Leases {
   ): OpenLease {
     const lease = new OpenLease(this.#engine, this.#keeper, this.#leaseCalls, granted, granting);
     this.#open.add(lease);
+    this.#own.add(lease);
     return lease;
   }
 

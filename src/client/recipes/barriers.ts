@@ -5,22 +5,20 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../kvorum.js';
 import type { LeaseState } from '../options.js';
-import { contendersOf } from './line.js';
+import { contendersOf, lookAt, type LineState } from './line.js';
 import type { Patience } from './patience.js';
 
 /** Resolves when so many stand at the barrier, this one included. Its key goes with the lease. */
 export async function awaitParties(
-  kv: Pick<Kvorum, 'txn' | 'watch'>,
+  kv: Pick<Kvorum, 'txn' | 'range' | 'watch'>,
   name: string,
   parties: number,
   lease: LeaseState,
   patience: Patience,
 ): Promise<void> {
   const prefix = `${name}/`;
-  const key = `${prefix}${lease.id.toString(16)}`;
-  const success = [{ put: key, value: '', lease }, { range: { prefix } }];
-  const { results, revision } = await patience.race(kv.txn({ success }));
-  const there = new Set(contendersOf(prefix, results[1]?.entries ?? []).map((contender) => contender.key));
+  const { contenders, revision } = await patience.race(arrive(kv, prefix, lease));
+  const there = new Set(contenders.map(({ key }) => key));
   if (there.size >= parties) return;
   const watch = kv.watch({ prefix, startAfter: revision, resync: false });
   const complete = (async () => {
@@ -38,4 +36,22 @@ export async function awaitParties(
   } finally {
     watch.close();
   }
+}
+
+/** Who is there at the moment at which this one comes. */
+async function arrive(
+  kv: Pick<Kvorum, 'txn' | 'range'>,
+  prefix: string,
+  lease: LeaseState,
+): Promise<LineState> {
+  const put = { put: `${prefix}${lease.id.toString(16)}`, value: '', lease };
+  try {
+    const { results, revision } = await kv.txn({ success: [put, { range: { prefix } }] });
+    return { contenders: contendersOf(prefix, results[1]?.entries ?? []), revision };
+  } catch (error) {
+    if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+  }
+  // There is more under the name, of whatever kind, than a transaction may read.
+  const { revision } = await kv.txn({ success: [put] });
+  return lookAt(kv, prefix, { revision, keysOnly: true });
 }

@@ -5,14 +5,13 @@
 // excludes it; and must leave no key behind that its client does not know of.
 
 import { defined } from '../../base/assert.js';
-import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Guard, Revision } from '../../kv/commands.js';
+import type { Revision } from '../../kv/commands.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import type { Entry } from '../entry.js';
 import type { Kvorum } from '../kvorum.js';
-import type { BytesLike, LeaseState } from '../options.js';
-import type { PutStep, Transaction, TransactionResult } from '../transactions/types.js';
+import type { BytesLike, LeaseState, RangeOptions } from '../options.js';
+import type { PutStep, Transaction } from '../transactions/types.js';
 import type { Patience } from './patience.js';
 
 /** Who stands in line. */
@@ -40,7 +39,24 @@ export type Blockers = (before: readonly Contender[]) => readonly Contender[];
  * What was sent is followed up for as long as it takes, whoever still waits: a key that came into being after
  * its client had given up would hold up everybody.
  */
-const seenThrough = { timeoutMs: timeoutMsMax };
+export const seenThrough = { timeoutMs: timeoutMsMax };
+
+/** Whether a write that was seen through has taken effect shows when it is tried again. */
+export function isUncertain(error: unknown): boolean {
+  return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED';
+}
+
+/** A place that was taken. */
+interface Place {
+  readonly token: Revision;
+  /** Of the line with its own key. `alone`: nobody else was there; `unseen`: it is still to be looked at. */
+  readonly state: LineState | 'alone' | 'unseen';
+}
+
+/** No place was taken: its key was there already. */
+interface Occupied {
+  readonly earlier: Entry | undefined;
+}
 
 export class Line {
   readonly #kv: LineCalls;
@@ -48,6 +64,7 @@ export class Line {
   readonly #lease: LeaseState;
   readonly #granted: Promise<unknown>;
   readonly key: string;
+  #entering: Promise<unknown> | undefined;
 
   /** `granted`: resolves when it is known whether there is such a lease; without one, its signal aborts. */
   constructor(kv: LineCalls, name: string, lease: LeaseState, granted: Promise<unknown> = Promise.resolve()) {
@@ -58,14 +75,25 @@ export class Line {
     this.key = `${this.#prefix}${lease.id.toString(16)}`;
   }
 
+  /**
+   * Settles when the last `wait` has entered or failed to, which may be long after it was given up. Until
+   * then it deletes whatever it finds at its key: nobody else may wait by that key.
+   */
+  get entering(): Promise<unknown> | undefined {
+    return this.#entering;
+  }
+
   /** Resolves with the token when it has what it is in line for. What fails has left the line, or will. */
   async wait(value: BytesLike, blockers: Blockers, patience: Patience): Promise<Revision> {
     const entering = this.#enter(value);
+    this.#entering = entering;
     try {
       const { token, state } = await patience.race(entering);
       // Its id could be that of somebody else's lease.
       await patience.race(this.#granted);
-      if (state !== undefined) await this.#awaitTurn(token, state, blockers, patience);
+      if (state === 'alone') return token;
+      const first = state === 'unseen' ? await patience.race(this.look()) : state;
+      await this.#awaitTurn(token, first, blockers, patience);
       return token;
     } catch (error) {
       void entering.then(({ token }) => this.leave(token)).catch(() => undefined);
@@ -73,10 +101,8 @@ export class Line {
     }
   }
 
-  async look(): Promise<LineState> {
-    const range = this.#kv.range({ prefix: this.#prefix, ...seenThrough });
-    const entries = await range.all();
-    return { contenders: contendersOf(this.#prefix, entries), revision: range.revision ?? 0 };
+  look(): Promise<LineState> {
+    return lookAt(this.#kv, this.#prefix, seenThrough);
   }
 
   /** Does nothing to a later stay in line by the same lease. */
@@ -88,28 +114,24 @@ export class Line {
     );
   }
 
-  /** `state`: of the line with its own key; `undefined`: nobody else was there. */
-  async #enter(value: BytesLike): Promise<{ token: Revision; state: LineState | undefined }> {
+  async #enter(value: BytesLike): Promise<Place> {
+    // There is more under the name, of whatever kind, than a transaction may read.
+    let isCrowded = false;
     for (;;) {
       try {
-        const { succeeded: isAlone, results: outer, revision } = await this.#tryToEnter(value);
-        if (isAlone) return { token: revision, state: undefined };
-        const { succeeded, results } = defined(outer[0]?.transaction, 'what became of a place in line');
-        const contenders = contendersOf(this.#prefix, results[1]?.entries ?? []);
-        if (succeeded) return { token: revision, state: { contenders, revision } };
+        const found = await (isCrowded ? this.#enterUnseen(value) : this.#enterAndLook(value));
+        if ('token' in found) return found;
         // Of an earlier stay, which is about to be deleted. To take it over would be to lose it with that.
-        const token = results[0]?.entry?.createRevision;
-        if (token !== undefined) await this.leave(token);
+        if (found.earlier !== undefined) await this.leave(found.earlier.createRevision);
       } catch (error) {
-        // Whether it has entered shows at the next try.
-        const isUncertain = KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED';
-        if (!isUncertain || !this.#lease.isAlive) throw error;
+        if (!isCrowded && KvorumError.is(error, 'TOO_LARGE')) isCrowded = true;
+        else if (!isUncertain(error) || !this.#lease.isAlive) throw error;
       }
     }
   }
 
   /** Most locks are free: then there is nothing to be read for the answer, which takes half as long. */
-  #tryToEnter(value: BytesLike): Promise<TransactionResult> {
+  async #enterAndLook(value: BytesLike): Promise<Place | Occupied> {
     const key = this.key;
     const prefix = this.#prefix;
     const put: PutStep = { put: key, value, lease: this.#lease };
@@ -118,10 +140,29 @@ export class Line {
       success: [put, { range: { prefix } }],
       failure: [{ get: key }],
     };
-    return this.#kv.txn(
+    const {
+      succeeded: isAlone,
+      results: outer,
+      revision,
+    } = await this.#kv.txn(
       { compare: [{ prefix, exists: false }], success: [put], failure: [{ transaction: join }] },
       seenThrough,
     );
+    if (isAlone) return { token: revision, state: 'alone' };
+    const { succeeded, results } = defined(outer[0]?.transaction, 'what became of a place in line');
+    if (!succeeded) return { earlier: results[0]?.entry };
+    const contenders = contendersOf(prefix, results[1]?.entries ?? []);
+    return { token: revision, state: { contenders, revision } };
+  }
+
+  async #enterUnseen(value: BytesLike): Promise<Place | Occupied> {
+    const key = this.key;
+    const put: PutStep = { put: key, value, lease: this.#lease };
+    const { succeeded, results, revision } = await this.#kv.txn(
+      { compare: [{ key, exists: false }], success: [put], failure: [{ get: key }] },
+      seenThrough,
+    );
+    return succeeded ? { token: revision, state: 'unseen' } : { earlier: results[0]?.entry };
   }
 
   async #awaitTurn(token: Revision, first: LineState, blockers: Blockers, patience: Patience): Promise<void> {
@@ -163,29 +204,44 @@ export class Line {
 /** Those of the entries that are places in line, the first one first. */
 export function contendersOf(prefix: string, entries: readonly Entry[]): readonly Contender[] {
   return entries
-    .filter(({ keyText, leaseId }) => leaseId > 0 && keyText === `${prefix}${leaseId.toString(16)}`)
+    .filter((entry) => isPlace(prefix, entry))
     .map((entry) => ({ key: entry.keyText, token: entry.createRevision, entry }))
     .sort((a, b) => a.token - b.token);
+}
+
+function isPlace(prefix: string, { keyText, leaseId }: Entry): boolean {
+  return leaseId > 0 && keyText === `${prefix}${leaseId.toString(16)}`;
+}
+
+/** Page by page, and keeps nothing of whatever else there is under the prefix. */
+export async function lookAt(
+  kv: Pick<Kvorum, 'range'>,
+  prefix: string,
+  options: Pick<RangeOptions, 'keysOnly' | 'revision' | 'timeoutMs'>,
+): Promise<LineState> {
+  const range = kv.range({ prefix, ...options });
+  const places: Entry[] = [];
+  for await (const entry of range) if (isPlace(prefix, entry)) places.push(entry);
+  return { contenders: contendersOf(prefix, places), revision: range.revision ?? 0 };
 }
 
 /** The error of a write whose guard failed, with who has the lock now where that can be told. */
 export async function guardError(
   kv: Pick<Kvorum, 'range'>,
-  { key }: Guard,
+  key: string,
   error: KvorumError,
 ): Promise<KvorumError> {
-  const text = decoder.decode(fromByteString(key));
-  const prefix = text.slice(0, text.lastIndexOf('/') + 1);
-  if (prefix === '') return error;
-  const entries = await kv
-    .range({ prefix, keysOnly: true, timeoutMs: lookMs })
-    .all()
-    .catch(() => []);
-  const token = contendersOf(prefix, entries)[0]?.token;
+  const prefix = key.slice(0, key.lastIndexOf('/') + 1);
+  // The claim of a job, or whichever key, may be a guard as well.
+  if (prefix === '' || !leaseIdPattern.test(key.slice(prefix.length))) return error;
+  const state = await lookAt(kv, prefix, { keysOnly: true, timeoutMs: lookMs }).catch(() => undefined);
+  if (state === undefined) return error;
+  const token = state.contenders[0]?.token;
   const now = token === undefined ? 'nobody holds it now' : `it is held under token ${token} now`;
   return new KvorumError('GUARD_FAILED', `${error.message}; ${now}`, { details: { token } });
 }
 
 /** The write has failed already: who has the lock is told if that is quick. */
 const lookMs = 1_000;
-const decoder = new TextDecoder();
+/** 1 .. 2^53-1 in hexadecimal. */
+const leaseIdPattern = /^[1-9a-f][0-9a-f]{0,13}$/;

@@ -6,7 +6,7 @@ import { listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import { isLate } from '../leases/timed-keys.js';
-import type { CallOptions, LeaseState } from '../options.js';
+import type { CallOptions, Guard, LeaseState } from '../options.js';
 import { Line, type Blockers, type Contender, type LineCalls } from './line.js';
 import { Patience } from './patience.js';
 import { Turns } from './turns.js';
@@ -28,6 +28,8 @@ export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
 
 export interface LocksCalls {
   readonly kv: LineCalls;
+  /** Of a call of this client. */
+  readonly timeoutMs: number;
   /** A lease that is being granted. */
   begin(ttlMs: number): OpenLease;
 }
@@ -38,6 +40,10 @@ export class Locks {
   readonly #engine: ClientEngine;
   readonly #calls: LocksCalls;
   readonly #turns = new Turns();
+  /** By their keys: attempts that were given up and are still entering. Each has a write under way. */
+  readonly #abandoned = new Map<string, Promise<unknown>>();
+  /** By their keys; no more than the leases of this client may have keys. */
+  readonly #held = new Map<string, OpenLock>();
 
   constructor(engine: ClientEngine, calls: LocksCalls) {
     this.#engine = engine;
@@ -56,6 +62,12 @@ export class Locks {
       if (KvorumError.is(error, 'TIMEOUT') && error.details['operation'] === 'lock') return undefined;
       throw error;
     }
+  }
+
+  /** The cluster has refused a write under this guard: if that is a lock of this client, it is lost. */
+  guardFailed({ key, token }: Guard, error: KvorumError): void {
+    const lock = this.#held.get(key);
+    if (lock?.token === token) lock.lose(error);
   }
 
   /**
@@ -120,6 +132,11 @@ export class Locks {
       if (waitMs === 0 && this.#turns.isTaken(line.key) && lease.isAlive) {
         throw heldError(name, 'another task with the same lease came first', { waitMs });
       }
+      // A lease of its own is not granted when nobody answers. One that was given may outlive any outage.
+      if (waitMs === 0 && own === undefined) {
+        const { timeoutMs } = this.#calls;
+        patience.endAfter(this.#engine, timeoutMs, () => unansweredError(name, timeoutMs));
+      }
       const awaited = this.#inLine(
         line,
         value,
@@ -128,7 +145,10 @@ export class Locks {
       );
       const token = await waiting.race(awaited, () => patience.stop(waiting.end ?? lost(undefined)));
       const left = (): void => this.#turns.leave(line.key);
-      return new OpenLock(this.#engine, line, { name, token, lease, own, left });
+      const ended = (): void => void this.#held.delete(line.key);
+      const lock = new OpenLock(this.#engine, line, { name, token, lease, own, left, ended });
+      if (lock.isHeld) this.#held.set(line.key, lock);
+      return lock;
     } finally {
       patience.close();
     }
@@ -141,14 +161,27 @@ export class Locks {
     blockers: Blockers,
     patience: Patience,
   ): Promise<Revision> {
-    await this.#turns.take(line.key, patience);
+    const { key } = line;
+    await this.#turns.take(key, patience);
     try {
+      // Not waited for as a turn: whoever only tries would take it for a task that wants the lock.
+      const abandoned = this.#abandoned.get(key);
+      if (abandoned !== undefined) await patience.race(abandoned);
       return await line.wait(value, blockers, patience);
     } catch (error) {
-      this.#turns.leave(line.key);
+      const forget = (): void => void this.#abandoned.delete(key);
+      if (line.entering !== undefined) this.#abandoned.set(key, line.entering.then(forget, forget));
+      this.#turns.leave(key);
       throw error;
     }
   }
+}
+
+function unansweredError(name: string, timeoutMs: number): KvorumError {
+  const fact = `the cluster did not tell within ${timeoutMs} ms whether it is free`;
+  return new KvorumError('UNAVAILABLE', `lock ${name}: ${fact}; check that a majority of the nodes runs`, {
+    details: { operation: 'lock', name, timeoutMs },
+  });
 }
 
 /** Others have the lock, and whoever wanted it waits no longer. */
@@ -212,6 +245,8 @@ export class OpenLock implements Lock {
   readonly #own: OpenLease | undefined;
   /** The next task with this lease has its turn. */
   readonly #left: () => void;
+  /** It is not held any more. */
+  readonly #ended: () => void;
   readonly #lost = { cancel: (cause: unknown): void => this.#over(cause) };
   /** Why it is not held any more. */
   #end: unknown;
@@ -228,6 +263,7 @@ export class OpenLock implements Lock {
       readonly lease: LeaseState;
       readonly own: OpenLease | undefined;
       readonly left: () => void;
+      readonly ended: () => void;
     },
   ) {
     this.#engine = engine;
@@ -237,6 +273,7 @@ export class OpenLock implements Lock {
     this.lease = held.lease;
     this.#own = held.own;
     this.#left = held.left;
+    this.#ended = held.ended;
     listenTo(this.lease.signal, this.#lost);
   }
 
@@ -281,9 +318,15 @@ export class OpenLock implements Lock {
     await this.release().catch(() => undefined);
   }
 
+  /** Its key is gone. Its lease and its turn last until it is released. */
+  lose(cause: KvorumError): void {
+    this.#over(cause);
+  }
+
   #over(cause: unknown): void {
     if (this.#end !== undefined) return;
     this.#end = cause;
+    this.#ended();
     stopListening(this.lease.signal, this.#lost);
     this.#controller?.abort(cause);
   }

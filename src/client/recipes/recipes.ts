@@ -1,7 +1,9 @@
 // What callers coordinate with, in one place: arguments are checked here, and each recipe gets what it asks
 // of the cluster.
 
+import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
+import type { Guard } from '../../kv/commands.js';
 import { tryToListen } from '../abort-signals.js';
 import * as check from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -20,11 +22,14 @@ import type {
 } from '../options.js';
 import { awaitParties } from './barriers.js';
 import { lead, leaders } from './elections.js';
-import { Locks } from './locks.js';
+import { guardError } from './line.js';
+import { Locks, type LockWish } from './locks.js';
 import { patienceOf } from './patience.js';
 import { OpenQueue } from './queues.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './types.js';
 import { candidacyOf, defaultTtlMs, lockWishOf } from './wishes.js';
+
+const decoder = new TextDecoder();
 
 export class Recipes {
   readonly #kv: Kvorum;
@@ -32,23 +37,24 @@ export class Recipes {
   readonly #leases: Leases;
   readonly #locks: Locks;
 
-  constructor(kv: Kvorum, engine: ClientEngine, leases: Leases) {
+  /** `timeoutMs`: of a call of this client. */
+  constructor(kv: Kvorum, engine: ClientEngine, leases: Leases, timeoutMs: number) {
     this.#kv = kv;
     this.#engine = engine;
     this.#leases = leases;
-    this.#locks = new Locks(engine, { kv, begin: (ttlMs) => leases.begin(ttlMs, timeOf(ttlMs)) });
+    this.#locks = new Locks(engine, { kv, timeoutMs, begin: (ttlMs) => leases.begin(ttlMs, timeOf(ttlMs)) });
   }
 
   async lock(name: string, options: LockOptions): Promise<Lock> {
-    return this.#locks.take(lockWishOf(name, check.optionsOf(options, 'lock')));
+    return this.#locks.take(this.#wishOf(name, check.optionsOf(options, 'lock')));
   }
 
   async tryLock(name: string, options: TryLockOptions): Promise<Lock | undefined> {
-    return this.#locks.takeIfFree(lockWishOf(name, check.optionsOf(options, 'tryLock')));
+    return this.#locks.takeIfFree(this.#wishOf(name, check.optionsOf(options, 'tryLock')));
   }
 
   async withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions): Promise<T> {
-    const wish = lockWishOf(name, check.optionsOf(options, 'lock'));
+    const wish = this.#wishOf(name, check.optionsOf(options, 'lock'));
     check.functionOf(fn, 'withLock');
     await using lock = await this.#locks.take(wish);
     return await fn(lock);
@@ -98,6 +104,20 @@ export class Recipes {
       },
     };
     return new OpenQueue(calls, check.queueNameOf(name));
+  }
+
+  /** Ends the lock that the guard names, if this client holds it; gives the error of the write. */
+  guardFailed(guard: Guard, error: KvorumError): Promise<KvorumError> {
+    const key = decoder.decode(fromByteString(guard.key));
+    this.#locks.guardFailed({ key, token: guard.createRevision }, error);
+    return guardError(this.#kv, key, error);
+  }
+
+  #wishOf(name: string, options: LockOptions): LockWish {
+    const wish = lockWishOf(name, options);
+    // Who uses one lease has one key in line, and only within one client do they take turns with it.
+    if (wish.lease === undefined || this.#leases.owns(wish.lease)) return wish;
+    throw check.invalid('lease must be what kv.lease of this client gives, not that of another client');
   }
 
   #grant(ttlMs: number): Promise<OpenLease> {

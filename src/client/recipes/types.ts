@@ -16,7 +16,10 @@ export interface Lock extends Guard, AsyncDisposable {
   /** Larger than that of every holder before: the revision at which it got its place in line. */
   readonly token: Revision;
   readonly lease: LeaseState;
-  /** Aborts when the lock is released or lost; as late as that of a lease where this process is held up. */
+  /**
+   * Aborts when the lock is released, when the signal of its lease does, and when a write of this client
+   * fails by it as the guard. That somebody has deleted its key shows by such a write alone.
+   */
   readonly signal: AbortSignal;
   /** Looks at the clock, as `isAlive` of a lease does. */
   readonly isHeld: boolean;
