@@ -1,6 +1,6 @@
 // Queues and barriers on a cluster in virtual time.
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
 
 describe('a queue', () => {
@@ -45,6 +45,62 @@ describe('a queue', () => {
       const third = await queue.take();
       await third.done();
       expect(await errorOf(queue.take({ waitMs: 100 }))).toMatchObject({ code: 'TIMEOUT' });
+    }));
+
+  test('gives jobs that together are larger than a transaction may read', () =>
+    withCluster(async (kv) => {
+      await using queue = kv.queue('mail');
+      const letters = ['a', 'b', 'c'].map((letter) => letter.repeat(800_000));
+      for (const letter of letters) await queue.push(letter);
+      for (const letter of letters) expect((await queue.take()).entry.text() === letter).toBe(true);
+    }));
+
+  test.each([
+    { what: 'a call', outageMs: 15_000 },
+    { what: 'a session', outageMs: 150_000 },
+  ])('gives a job whose claim was not answered for longer than $what lasts', ({ outageMs }) =>
+    withCluster(async (kv, cluster) => {
+      const worker = cluster.client({ name: 'worker' });
+      const queue = worker.queue('mail', { ttlMs: 600_000 });
+      await queue.push('letter');
+      const txn = worker.txn.bind(worker);
+      const spy = vi.spyOn(worker, 'txn').mockImplementation((transaction, options) => {
+        if (transaction.success?.some((step) => 'put' in step)) {
+          for (const node of nodes) cluster.cut(node, 'worker');
+          spy.mockRestore();
+        }
+        return txn(transaction, options);
+      });
+      const taking = queue.take().catch(() => undefined);
+      await cluster.waitFor(async () => (await kv.count({ prefix: 'mail/claims/' })) === 1);
+      await cluster.advance(outageMs);
+      cluster.heal();
+      const job = (await taking) ?? (await queue.take({ waitMs: 10_000 }));
+      expect(job.entry.text()).toBe('letter');
+      await job.done();
+      expect(await kv.count()).toBe(0);
+    }),
+  );
+
+  test('that is closed gives back all jobs, also those that were taken at the same time', () =>
+    withCluster(async (kv) => {
+      const queue = kv.queue('mail');
+      for (const letter of ['a', 'b']) await queue.push(letter);
+      const jobs = await Promise.all([queue.take(), queue.take()]);
+      expect(jobs.map(({ entry }) => entry.text()).sort()).toEqual(['a', 'b']);
+      await queue[Symbol.asyncDispose]();
+      expect(await kv.count({ prefix: 'mail/claims/' })).toBe(0);
+    }));
+
+  test('does not say of a lost job that nobody has it', () =>
+    withCluster(async (kv) => {
+      await using queue = kv.queue('mail');
+      await queue.push('letter');
+      const lost = await queue.take();
+      await lost.giveBack();
+      await queue.take();
+      const { code, message } = await errorOf(lost.done());
+      expect([code, message]).toEqual(['GUARD_FAILED', expect.not.stringContaining('nobody holds')]);
     }));
 });
 

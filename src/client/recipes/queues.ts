@@ -9,6 +9,8 @@ import type { Entry } from '../entry.js';
 import type { Kvorum } from '../kvorum.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { BytesLike, LeaseState, TakeOptions, WriteOptions } from '../options.js';
+import type { Transaction } from '../transactions/types.js';
+import { isUncertain, seenThrough } from './line.js';
 import type { Patience } from './patience.js';
 import type { Job, Queue } from './types.js';
 
@@ -30,6 +32,8 @@ export class OpenQueue implements Queue {
   readonly #claims: string;
   /** All that this client works on is claimed by it. */
   #lease: Promise<OpenLease> | undefined;
+  /** The value of a claim is its number: that tells it from those of other tasks under the same lease. */
+  #claimCount = 0;
 
   constructor(calls: QueueCalls, name: string) {
     this.#calls = calls;
@@ -70,36 +74,62 @@ export class OpenQueue implements Queue {
   }
 
   async #leased(): Promise<OpenLease> {
-    const known = await this.#lease?.catch(() => undefined);
+    const asked = this.#lease;
+    const known = await asked?.catch(() => undefined);
     if (known?.isAlive === true) return known;
-    this.#lease = this.#calls.grant();
+    // Unless another task has asked for the next one meanwhile.
+    if (this.#lease === undefined || this.#lease === asked) this.#lease = this.#calls.grant();
     return this.#lease;
   }
 
   /** The oldest item that nobody has; or the revision at which there was none. */
   async #claimNext(lease: OpenLease): Promise<OpenJob | Revision> {
-    const { kv } = this.#calls;
     let after: string | undefined;
     for (;;) {
       const [items, claims] = await this.#look(after);
       for (const item of items.entries) {
         const id = item.keyText.slice(this.#items.length);
         if (claims.has(id)) continue;
-        const claim = `${this.#claims}${id}`;
-        const { succeeded, revision } = await kv.txn({
-          compare: [
-            { key: item.keyText, exists: true },
-            { key: claim, exists: false },
-          ],
-          success: [{ put: claim, value: '', lease }],
-        });
-        if (succeeded) return new OpenJob(kv, item, { key: claim, token: revision }, lease);
+        const job = await this.#claim(id, lease);
+        if (job !== undefined) return job;
       }
       after = items.entries.at(-1)?.keyText;
       if (!items.more || after === undefined) return items.revision;
     }
   }
 
+  /**
+   * `undefined`: somebody else was faster. Seen through: a claim that nobody knows of would keep its item
+   * from everybody for as long as the lease lives.
+   */
+  async #claim(id: string, lease: OpenLease): Promise<OpenJob | undefined> {
+    const { kv } = this.#calls;
+    const [item, key] = [`${this.#items}${id}`, `${this.#claims}${id}`];
+    const value = `${++this.#claimCount}`;
+    const read = [{ get: item }, { get: key }];
+    const claiming: Transaction = {
+      compare: [
+        { key: item, exists: true },
+        { key, exists: false },
+      ],
+      success: [{ put: key, value, lease }, ...read],
+      // An earlier try may have taken effect.
+      failure: [{ transaction: { compare: [{ key, leaseId: lease.id, value }], success: read } }],
+    };
+    for (;;) {
+      try {
+        const { succeeded, results } = await kv.txn(claiming, seenThrough);
+        const found = succeeded ? results.slice(1) : (results[0]?.transaction?.results ?? []);
+        const [entry, claim] = found.map((result) => result.entry);
+        if (entry === undefined || claim === undefined) return undefined;
+        return new OpenJob(kv, entry, { key, token: claim.createRevision }, lease);
+      } catch (error) {
+        if (!isUncertain(error) || !lease.isAlive) throw error;
+      }
+    }
+  }
+
+  /** Without values: a few large ones are more than a transaction may read. */
   async #look(
     after: string | undefined,
   ): Promise<[{ entries: readonly Entry[]; more: boolean; revision: Revision }, ReadonlySet<string>]> {
@@ -107,7 +137,7 @@ export class OpenQueue implements Queue {
     const start = after === undefined ? this.#items : `${after}\0`;
     const { results, revision } = await this.#calls.kv.txn({
       success: [
-        { range: { start, end, limit: pageItems } },
+        { range: { start, end, limit: pageItems, keysOnly: true } },
         { range: { prefix: this.#claims, keysOnly: true } },
       ],
     });
