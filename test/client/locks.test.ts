@@ -260,6 +260,18 @@ describe('a lock', () => {
       expect(await kv.leases()).toEqual([]);
     }));
 
+  test('that is released in an outage longer than a session is free after it, while its lease lives', () =>
+    withCluster(async (kv, cluster) => {
+      const holder = cluster.client({ name: 'holder' });
+      const lease = await holder.lease({ ttlMs: 3_600_000 });
+      const lock = await holder.lock('jobs', { lease });
+      for (const node of nodes) cluster.cut('holder', node);
+      expect(await errorOf(lock.release())).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
+      await cluster.advance(150_000);
+      cluster.heal();
+      expect((await kv.lock('jobs', { waitMs: 60_000 })).token).toBeGreaterThan(lock.token);
+    }));
+
   test('is not said to be free when that could not be looked up', () =>
     withCluster(async (_, cluster) => {
       const kv = cluster.client({ name: 'cut' });

@@ -82,6 +82,16 @@ describe('a queue', () => {
     }),
   );
 
+  test('gives a job while more are claimed than a transaction may read', () =>
+    withCluster(async (kv) => {
+      const ids = Array.from({ length: 10_001 }, (_, at) => String(at).padStart(20, '0'));
+      const keys = ids.flatMap((id) => [`mail/items/${id}`, `mail/claims/${id}`]);
+      while (keys.length > 0) await kv.batch(keys.splice(0, 5_000).map((put) => ({ put, value: '' })));
+      await kv.put(`mail/items/${'9'.repeat(20)}`, 'letter');
+      await using queue = kv.queue('mail');
+      expect((await queue.take()).entry.text()).toBe('letter');
+    }));
+
   test('that is closed gives back all jobs, also those that were taken at the same time', () =>
     withCluster(async (kv) => {
       const queue = kv.queue('mail');

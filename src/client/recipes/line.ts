@@ -108,10 +108,15 @@ export class Line {
   /** Does nothing to a later stay in line by the same lease. */
   async leave(token: Revision): Promise<void> {
     const { key } = this;
-    await this.#kv.txn(
-      { compare: [{ key, createRevision: token }], success: [{ delete: key }] },
-      seenThrough,
-    );
+    const leaving = { compare: [{ key, createRevision: token }], success: [{ delete: key }] };
+    for (;;) {
+      try {
+        await this.#kv.txn(leaving, seenThrough);
+        return;
+      } catch (error) {
+        if (!isUncertain(error) || !this.#lease.isAlive) throw error;
+      }
+    }
   }
 
   async #enter(value: BytesLike): Promise<Place> {

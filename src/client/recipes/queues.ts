@@ -133,14 +133,12 @@ export class OpenQueue implements Queue {
   async #look(
     after: string | undefined,
   ): Promise<[{ entries: readonly Entry[]; more: boolean; revision: Revision }, ReadonlySet<string>]> {
-    const end = `${this.#items.slice(0, -1)}0`;
-    const start = after === undefined ? this.#items : `${after}\0`;
-    const { results, revision } = await this.#calls.kv.txn({
-      success: [
-        { range: { start, end, limit: pageItems, keysOnly: true } },
-        { range: { prefix: this.#claims, keysOnly: true } },
-      ],
-    });
+    const from = after === undefined ? '' : `${after.slice(this.#items.length)}\0`;
+    // Each claim is of an item, so those of a page of items are within a page of claims.
+    const success = [this.#items, this.#claims].map((prefix) => ({
+      range: { start: prefix + from, end: `${prefix.slice(0, -1)}0`, limit: pageItems, keysOnly: true },
+    }));
+    const { results, revision } = await this.#calls.kv.txn({ success });
     const claims = (results[1]?.entries ?? []).map(({ keyText }) => keyText.slice(this.#claims.length));
     const { entries = [], more = false } = results[0] ?? {};
     return [{ entries, more, revision }, new Set(claims)];
