@@ -1,14 +1,16 @@
-// What a start with a backup is refused for before a data folder is made: the wrong node, and the wrong file.
+// What a start with a backup is refused for before a data folder is changed: the wrong node, folder or file.
 
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, expect, test } from 'vitest';
 import { placeOf } from '../../src/cli/commands/start-place.js';
 import { openBackupFile } from '../../src/server/backup/file.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer } from '../../src/server/server.js';
+import { NodeDisk } from '../../src/storage/disk/node-disk.js';
+import { firstCurrent, writeCurrent } from '../../src/storage/folder/current.js';
 import { backupOf, header } from '../backup/samples.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvorum-restore-'));
@@ -34,6 +36,22 @@ test('only the smallest id restores, wherever it is listed', async () => {
   // Who may restore comes as far as reading the backup, which is empty.
   expect(await Promise.all(starts)).toMatchObject([refused, { code: 'CORRUPT' }, refused]);
   expect(members.map(({ id }) => existsSync(join(folder, id)))).toEqual([false, true, false]);
+});
+
+test.each(['wal', 'wal-2'])('a folder that has lost its cluster.json keeps its store: %s', async (log) => {
+  const dataDirectory = join(folder, `with-${log}`);
+  for (const name of [`${log}/0000000001.wal`, 'db/000005.ldb']) {
+    mkdirSync(dirname(join(dataDirectory, name)), { recursive: true });
+    writeFileSync(join(dataDirectory, name), 'the only copy');
+  }
+  if (log !== firstCurrent.log) writeCurrent(new NodeDisk(dataDirectory), { ...firstCurrent, log });
+  const cluster = parseClusterConfig({ members }, 'cluster.json');
+  const own = { nodeId: 'n10', dataDirectory, restore: Readable.from([]) };
+  await expect(startServer({ ...own, cluster, logLevel: 'silent' })).rejects.toMatchObject({
+    code: 'CONFIG',
+    message: expect.stringContaining('holds what a member has stored') as string,
+  });
+  expect(existsSync(join(dataDirectory, 'db/000005.ldb'))).toBe(true);
 });
 
 test('no flag makes a node the smallest of a list of its own', async () => {

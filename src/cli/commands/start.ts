@@ -121,6 +121,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     if (flags.restore !== undefined) {
       // Before a large file is read in vain.
       (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
+      (await import('../../server/members/local-folder.js')).checkNoMemberAt(dataDirectory);
       const { openBackupFile } = await import('../../server/backup/file.js');
       backup = await openBackupFile(flags.restore, stopping.signal);
     }

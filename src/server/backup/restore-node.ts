@@ -8,8 +8,9 @@ import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { thisSoftware } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
-import { firstCurrent } from '../../storage/folder/current.js';
+import { firstCurrent, readCurrent } from '../../storage/folder/current.js';
 import { openDataFolder } from '../../storage/folder/data-folder.js';
+import { walExists } from '../../storage/wal/wal.js';
 import { readFormationRecord, writeFormationRecord } from '../life/formation-record.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { ClusterSecret } from '../peers/secret.js';
@@ -47,15 +48,30 @@ export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nod
 }
 
 /**
+ * Throws `CONFIG` for a folder that is or was a member's: its store may be the only one. A restore that was
+ * interrupted leaves a store and nothing else of a member, so it may begin again.
+ */
+export function checkNoMember(disk: Disk): void {
+  if (readFormationRecord(disk) !== undefined) {
+    const advice = 'give it an empty one; to start the node on what it has, leave out --restore';
+    throw new KvorumError('CONFIG', `the data folder is that of a member of a cluster already: ${advice}`);
+  }
+  if (readCurrent(disk) !== undefined || walExists(disk, firstCurrent.log)) {
+    const fact = 'the data folder holds what a member has stored, though its cluster.json is gone';
+    throw new KvorumError(
+      'CONFIG',
+      `${fact}: give it an empty one, and keep this one until it is not needed`,
+    );
+  }
+}
+
+/**
  * Durable when it resolves. Rejects with `CONFIG` for the folder of a member, with `CORRUPT` or `FORMAT` for
  * a backup that cannot be used, and with `DISK`.
  */
 export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const { disk, stores, entropy, nodeId, address, others, backup } = options;
-  if (readFormationRecord(disk) !== undefined) {
-    const advice = 'give it an empty one; to start the node on what it has, leave out --restore';
-    throw new KvorumError('CONFIG', `the data folder is that of a member of a cluster already: ${advice}`);
-  }
+  checkNoMember(disk);
   const { instanceId } = openDataFolder({ disk, entropy, nodeId });
   const { formatLevel, header } = await restoreFirstStore(stores, backup);
   const clusterId = toHex(entropy.bytes(idBytes));

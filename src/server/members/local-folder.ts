@@ -3,6 +3,8 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
+import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
+import { checkNoMember } from '../backup/restore-node.js';
 import { readFormationRecord } from '../life/formation-record.js';
 import { readOwnFolder, type OwnFolder } from '../life/own-folder.js';
 import { systemClock, systemEntropy } from '../platform.js';
@@ -11,6 +13,11 @@ import { makeToken, tokenLife } from './token.js';
 /** As `readOwnFolder`. */
 export function ownFolderAt(dataDirectory: string): OwnFolder | undefined {
   return readOwnFolder(new NodeDisk(dataDirectory));
+}
+
+/** As `checkNoMember`. */
+export function checkNoMemberAt(dataDirectory: string): void {
+  checkNoMember(readOnlyDisk(new NodeDisk(dataDirectory)));
 }
 
 /**
