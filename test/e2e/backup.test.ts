@@ -73,6 +73,20 @@ describe('kvorum backup save', () => {
     expect(versionsIn(partsOf(Buffer.from(result.stdout, 'latin1')))).toHaveLength(keys);
   });
 
+  test.each([['backup save -'], ['export']])('fails when its reader is gone: %s', async (command) => {
+    const saving = startCommand(command.split(' '), { environment: shared.environment });
+    saving.child.stdout?.destroy();
+    const { code, stderr } = await saving.result;
+    expect([code, stderr]).toEqual([1, expect.stringContaining('cannot write to stdout') as string]);
+  });
+
+  test('goes on when nobody reads its words', async () => {
+    const cwd = temporaryFolder();
+    const saving = startCommand(['backup', 'save', 'all.backup'], { cwd, environment: shared.environment });
+    saving.child.stderr?.destroy();
+    expect([(await saving.result).code, readdirSync(cwd)]).toEqual([0, ['all.backup']]);
+  });
+
   test('leaves nothing behind at Ctrl-C, and what was there before', async () => {
     const cwd = temporaryFolder();
     writeFileSync(join(cwd, 'all.backup'), 'the one of yesterday');

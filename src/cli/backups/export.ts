@@ -2,7 +2,7 @@
 
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
 import { jsonOf } from '../terminal/escapes.js';
-import { bytesToJson, say, writeData } from '../terminal/output.js';
+import { bytesToJson, needWholeOutput, say, writeData } from '../terminal/output.js';
 import { WholeFile } from './whole-file.js';
 
 export interface ExportOptions {
@@ -22,6 +22,7 @@ const pieceLength = 65_536;
 
 export async function exportEntries(client: KvorumClient, options: ExportOptions): Promise<void> {
   const { range, revision, leased, file, json, timeoutMs, signal } = options;
+  needWholeOutput();
   const entries = client.range({ ...range, revision, timeoutMs, signal });
   const target = file === undefined || file === '-' ? undefined : await WholeFile.create(file);
   const write = (lines: string): Promise<void> => target?.write(Buffer.from(lines)) ?? writeData(lines);

@@ -7,6 +7,7 @@ import type * as Save from '../backups/save.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
+import { needWholeOutput } from '../terminal/output.js';
 
 export function addBackupCommands(program: Command): void {
   const backup = program.command('backup').description('everything a cluster holds, in one file');
@@ -48,6 +49,7 @@ function addSave(backup: Command): void {
         throw new UsageError('--data-dir names the node already: it does not go together with --from');
       }
       checkTarget(file);
+      needWholeOutput();
       await interruptible(async ({ signal }) => {
         const options = { file, rateLimit, json, signal };
         if (dataDir !== undefined) return saveFolder(dataDir, currentOnly === true, options);

@@ -1,9 +1,10 @@
 // What commands print: data on stdout, words on stderr. All lines go through `harmless`: nothing that came
 // from outside reaches a terminal as a control sequence; raw bytes go only to pipes and files. A reader that
-// goes away (`kvorum range | head`) ends the command quietly.
+// goes away (`kvorum range | head`) ends the command quietly, unless it makes a copy of the data.
 
 import { Buffer } from 'node:buffer';
 import { writeSync } from 'node:fs';
+import { KvorumError } from '../../client/index.js';
 import { decodeText, harmless, jsonOf, visible } from './escapes.js';
 
 /** One stored key as commands print it. */
@@ -41,10 +42,33 @@ export function bytesToJson(name: string, bytes: Uint8Array): Record<string, str
   return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
 }
 
+let isWholeOutputNeeded = false;
+
+/**
+ * For a command that makes a copy of the data, of which a part must not pass for the whole. From now on a
+ * write to stdout that fails rejects with `DISK`, so that the command clears up and fails; and words that
+ * nobody reads end nothing.
+ */
+export function needWholeOutput(): void {
+  isWholeOutputNeeded = true;
+}
+
 /** Resolves when stdout takes more, so that a long stream never gathers in memory. */
 export async function writeData(data: string | Uint8Array): Promise<void> {
+  if (isWholeOutputNeeded) {
+    const error = await new Promise<Error | null | undefined>((done) => process.stdout.write(data, done));
+    if (error) throw stdoutError(error);
+    return;
+  }
   if (process.stdout.write(data)) return;
   await new Promise<void>((resolve) => process.stdout.once('drain', resolve));
+}
+
+function stdoutError(cause: NodeJS.ErrnoException): KvorumError {
+  const { message, code: errno } = cause;
+  const advice = errno === 'EPIPE' ? 'see why its reader has ended' : 'make some room, or write it elsewhere';
+  const fact = `cannot write to stdout (${message}), so what it got is not whole`;
+  return new KvorumError('DISK', `${fact}: ${advice}`, { details: { errno }, cause });
 }
 
 export async function writeLine(line: string): Promise<void> {
@@ -100,11 +124,14 @@ export async function endProcess(code: number): Promise<never> {
   process.exit(code);
 }
 
-/** Ends the process quietly when the reader of stdout or stderr is gone. */
+/** Ends the process quietly when the reader of stdout or stderr is gone, but see `needWholeOutput`. */
 export function endOnBrokenPipe(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      process.exit(error.code === 'EPIPE' ? 0 : 1);
+      if (isWholeOutputNeeded) return;
+      if (error.code === 'EPIPE') process.exit(0);
+      if (stream === process.stdout) sayAtOnce(`kvorum: ${stdoutError(error).message}`);
+      process.exit(1);
     });
   }
 }
