@@ -8,7 +8,14 @@ import { afterAll, expect, test } from 'vitest';
 import type { BackupHeader } from '../../src/client/index.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
 import { until } from '../waiting.js';
-import { currentLeader, endAll, runCommand, startCluster, temporaryFolder } from './processes.js';
+import {
+  currentLeader,
+  endAll,
+  runCommand,
+  startCluster,
+  startCommand,
+  temporaryFolder,
+} from './processes.js';
 
 afterAll(endAll);
 
@@ -78,6 +85,23 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   }
   const names = cluster.nodes.map(({ id }) => `${id}.backup`);
   expect(readdirSync(cwd).sort()).toEqual(names);
+
+  // All at once and without names, they are not in each other's way; nor is one whose reader is gone.
+  const [together, temporary] = [temporaryFolder(), temporaryFolder()];
+  const saves = cluster.nodes.map(({ dataDirectory }) => ['backup', 'save', '--data-dir', dataDirectory]);
+  const results = await Promise.all(saves.map((parts) => runCommand(parts, { cwd: together })));
+  expect(results).toMatchObject(saves.map(() => ({ code: 0 })));
+  const savedOf = (name: string): string | undefined => /-(n\d)-.*\.backup$/.exec(name)?.[1];
+  expect(readdirSync(together).map(savedOf).sort()).toEqual(cluster.nodes.map(({ id }) => id));
+  const unread = startCommand([...(saves[0] ?? []), '-'], { environment: { TMPDIR: temporary } });
+  unread.child.stdout?.destroy();
+  expect([(await unread.result).code, readdirSync(temporary)]).toEqual([1, []]);
+
+  // The folder is looked at before a file is read, which may be large.
+  const [file, first] = [join(temporary, 'cluster.json'), cluster.nodes[0]?.dataDirectory ?? ''];
+  writeFileSync(file, JSON.stringify({ members: [{ id: 'n1', address: '127.0.0.1:1' }] }));
+  const over = await runCommand(['start', '--cluster', file, '--data-dir', first, '--restore', file]);
+  expect([over.code, over.stderr]).toEqual([2, expect.stringContaining('that of a member') as string]);
 
   const { stdout } = await runCommand(['backup', 'verify', '--json', ...names], { cwd });
   const [best, ...others] = stdout

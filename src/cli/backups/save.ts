@@ -1,7 +1,7 @@
 // `kvorum backup save`: takes a backup from a node, or from the folder of one that is stopped, to a file or
 // to stdout. What is written was read back from its own bytes; and a file is there whole or not at all.
 
-import { mkdtempSync } from 'node:fs';
+import { createHash, randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -70,8 +70,7 @@ export async function saveFolder(
 ): Promise<void> {
   const { openFolderBackup } = await import('../../server/backup/folder.js');
   const { file = 'kvorum', json } = options;
-  const scratchDirectory =
-    file === '-' ? mkdtempSync(join(tmpdir(), 'kvorum-backup-')) : `${file}.partial.data`;
+  const scratchDirectory = scratchOf(file, dataDirectory);
   // LevelDB makes its files by the process's rules.
   process.umask(0o077);
   if (!json) say(`reading ${dataDirectory} to the end of its log`);
@@ -82,6 +81,15 @@ export async function saveFolder(
   say(`its log ends with entry ${index} of term ${term}; it knew of ${commitIndex} to be committed`);
   if (source.isBehind) say('its disk was damaged, and it had not got everything back from the others');
   say('of several nodes: kvorum backup inspect FILES says which one holds the most');
+}
+
+/**
+ * Where the copy of a store is made. Beside a file it is named by the data folder, which one run at a time
+ * can lock: runs for other folders leave it alone, and the next for this one removes what a killed one left.
+ */
+function scratchOf(file: string, dataDirectory: string): string {
+  if (file === '-') return join(tmpdir(), `kvorum-backup-${randomUUID()}`);
+  return `${file}.partial.${createHash('sha256').update(resolve(dataDirectory)).digest('hex').slice(0, 8)}`;
 }
 
 interface Saved {
@@ -126,11 +134,15 @@ async function copy(
   return { bytes, totals: decoder.found };
 }
 
-/** Such as `shop-2026-01-31T120000Z.backup`, in the current folder. */
-function defaultName({ clusterName, clusterId, savedMs }: BackupHeader): string {
+/**
+ * Such as `shop-2026-01-31T120000Z.backup`, in the current folder. That of a data folder names its node too:
+ * several are saved in the same second, and differ.
+ */
+function defaultName({ clusterName, clusterId, savedMs, source, nodeId }: BackupHeader): string {
   const date = new Date(savedMs)
     .toISOString()
     .replace(/\.\d+Z$/, 'Z')
     .replaceAll(':', '');
-  return `${clusterName ?? clusterId.slice(0, 8)}-${date}.backup`;
+  const node = source === 'folder' ? `-${nodeId}` : '';
+  return `${clusterName ?? clusterId.slice(0, 8)}${node}-${date}.backup`;
 }

@@ -91,7 +91,6 @@ class FolderCopy {
     this.options = options;
     this.disk = new NodeDisk(options.dataDirectory);
     this.cleanups.push(() => this.disk.closeAll());
-    this.cleanups.push(() => removeFolder(options.scratchDirectory));
   }
 
   async lock(): Promise<{ member: Member; isBehind: boolean }> {
@@ -109,6 +108,8 @@ class FolderCopy {
   async applyAll(): Promise<{ opened: OpenedStore; commitIndex: number }> {
     const { dataDirectory, scratchDirectory } = this.options;
     const { store, log: directory } = this.current;
+    // Not before the lock is held: it may be the copy of the run that holds it.
+    this.cleanups.push(() => removeFolder(scratchDirectory));
     await copyStore(join(dataDirectory, store), join(scratchDirectory, store));
     const stores = new LevelStores(scratchDirectory);
     this.cleanups.push(() => stores.closeAll());
