@@ -188,11 +188,6 @@ export const memberMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'server/members/context.ts',
-        find: 'raft.progress().filter(({ hasAnswered }) => hasAnswered);',
-        replace: 'raft.progress();',
-      },
-      {
         file: 'server/members/member-changes.ts',
         find: 'if (hasAnswered && heardMs >= sinceMs)',
         replace: 'if (heardMs >= sinceMs)',

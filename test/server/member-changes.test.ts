@@ -45,10 +45,13 @@ class World {
         matchIndex: this.raft.lastIndex,
         hasAnswered: true,
         heardMs: this.nowMs,
+        ...this.progressOf.get(peer),
       })),
   };
 
   readonly catchingUp = new Set<string>();
+  /** Of those that do not answer all the time. */
+  readonly progressOf = new Map<string, Partial<PeerProgress>>();
 
   /** `ids`: who votes at first, by a letter each. */
   constructor(ids = 'abc') {
@@ -184,6 +187,53 @@ test('who recovers from damage is handed no leadership', () => {
   const asked = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
   world.request({ ...asked, requestId: 1, timeoutMs: 1_000, address: undefined });
   expect(world.answers).toMatchObject([{ kind: 'error', code: 'CONFLICT' }]);
+});
+
+describe('a change of who votes', () => {
+  const changeOf = (change: 'remove' | 'promote', nodeId: string): MemberRequest => {
+    return {
+      kind: 'changeMember',
+      change,
+      nodeId,
+      address: undefined,
+      by: undefined,
+      requestId: 1,
+      timeoutMs: 1,
+    };
+  };
+
+  test('counts neither on who recovers from damage nor on who has just died, both at once', () => {
+    const world = new World('abcde');
+    world.catchingUp.add('b');
+    world.progressOf.set('c', { heardMs: world.nowMs - 500 });
+    world.request(changeOf('remove', 'e'));
+    expect(world.answers).toMatchObject([{ code: 'OVERLOADED' }]);
+    expect(world.voters).toHaveLength(5);
+  });
+
+  test('alone needs votes: a node joins while another one recovers and a third is lost', () => {
+    const world = new World();
+    world.catchingUp.add('b');
+    world.progressOf.set('c', { heardMs: -Infinity });
+    world.request(world.introduce('d', { replaces: 'c' }));
+    world.apply();
+    expect(world.answers).toMatchObject([{ kind: 'joined' }]);
+  });
+
+  test.each([
+    ['remove', 'c', 'b'],
+    ['promote', 'd', 'd'],
+  ] as const)('waits for the first answer to a new leader, not for ever: %s', (change, nodeId, silent) => {
+    const world = new World();
+    world.request(world.introduce('d', { isLearner: true }));
+    world.apply();
+    world.progressOf.set(silent, { hasAnswered: false, heardMs: world.nowMs });
+    world.request(changeOf(change, nodeId));
+    world.nowMs += 2_001;
+    world.request(changeOf(change, nodeId));
+    expect(world.answers.slice(1)).toMatchObject([{ code: 'OVERLOADED' }, { code: 'CONFLICT' }]);
+    expect(world.voters).toEqual(['a', 'b', 'c']);
+  });
 });
 
 test('software that is too old for the cluster is refused, and joins with the same token later', () => {

@@ -65,6 +65,20 @@ test('a new leader counts on nobody that it has not heard from', async () => {
   await kv.put('a', '1');
 });
 
+test('a leader that has just taken over removes the one before it', async () => {
+  await using c = await testCluster();
+  const kv = c.client();
+  const old = c.leader ?? expect.fail('there is a leader');
+  const [next, late] = c.nodes.filter((node) => node !== old) as [string, string];
+  await kv.put('a', '1');
+  c.kill(late);
+  await kv.members.transfer(next);
+  const removal = kv.members.remove(old).catch((error: unknown) => error);
+  await c.advance(20);
+  c.restart(late);
+  expect(await removal).toBeUndefined();
+});
+
 test('there are seven nodes at most, and a change needs a majority', async () => {
   await using c = await testCluster({ nodes: 7 });
   expect(await errorOf(c.add())).toMatchObject({ code: 'INVALID_ARGUMENT' });

@@ -31,12 +31,13 @@ export function isSettled({ raft }: Pick<MemberChangesContext, 'raft'>): boolean
   return raft.configuration.outgoingVoters === undefined && raft.configurationIndex <= raft.appliedIndex;
 }
 
-/** Tells of whom the leader has heard lately, itself included. */
+/**
+ * Tells of whom the leader has heard lately, itself included. A new leader begins as if it had just heard
+ * from everybody: so this is a reason to refuse a change, and never enough to make one.
+ */
 export function heardLately(context: MemberChangesContext): (nodeId: NodeId) => boolean {
   const { env, nodeId, raft } = context;
-  // A new leader begins as if it had just heard from everybody: only an answer since then counts.
-  const answered = raft.progress().filter(({ hasAnswered }) => hasAnswered);
-  const heard = new Map(answered.map(({ peer, heardMs }) => [peer, heardMs]));
+  const heard = new Map(raft.progress().map(({ peer, heardMs }) => [peer, heardMs]));
   const sinceMs = env.clock.nowMs() - silentMsMax(context);
   return (peer) => peer === nodeId || (heard.get(peer) ?? -Infinity) >= sinceMs;
 }

@@ -203,17 +203,19 @@ export class MemberChanges {
 
   /**
    * Who has just died is missed only after a while, and a change that needs it could never be committed, nor
-   * could anything after it: so majorities must have answered a moment ago.
+   * could anything after it: so majorities must have answered this leader a moment ago. Where the voters
+   * change, they must be majorities that can vote as well (next-members.ts), and not other ones.
    */
   private checkAnswers(next: ClusterMembers): void {
-    const { raft, nodeId, env, config } = this.context;
+    const { raft, nodeId, env, config, peers } = this.context;
     const sinceMs = env.clock.nowMs() - answeredHeartbeats * config.raft.heartbeatIntervalMs;
+    const { voters, outgoingVoters } = votersOf(next);
     const answered = new Set([nodeId]);
     for (const { peer, hasAnswered, heardMs } of raft.progress()) {
+      if (outgoingVoters !== undefined && peers.isCatchingUp(peer)) continue;
       if (hasAnswered && heardMs >= sinceMs) answered.add(peer);
     }
-    const { voters, outgoingVoters = voters } = votersOf(next);
-    for (const half of [voters, outgoingVoters]) {
+    for (const half of [voters, outgoingVoters ?? voters]) {
       const missing = half.filter((voter) => !answered.has(voter));
       if (2 * missing.length < half.length) continue;
       throw new KvorumError(

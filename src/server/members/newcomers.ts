@@ -53,14 +53,17 @@ export class Newcomers {
 
   /**
    * Its vote may be needed from the next entry on: who could not give it would hold up everybody. Throws
-   * `CONFLICT`.
+   * `CONFLICT`, or `OVERLOADED` while its first answer may be on its way.
    */
   checkCaughtUp(nodeId: NodeId): void {
     const { raft, view } = this.context;
     const { role } = view.current.members.find((member) => member.nodeId === nodeId) ?? {};
     if (role !== 'newcomer' && role !== 'learner') return;
     const isHeard = heardLately(this.context)(nodeId);
-    const matchIndex = raft.progress().find(({ peer }) => peer === nodeId)?.matchIndex ?? 0;
+    const { matchIndex = 0, hasAnswered = false } = raft.progress().find(({ peer }) => peer === nodeId) ?? {};
+    if (isHeard && !hasAnswered) {
+      throw new KvorumError('OVERLOADED', `the change waits to hear from ${nodeId}: it is tried again`);
+    }
     const entriesBehind = raft.lastIndex - matchIndex;
     if (isHeard && (entriesBehind === 0 || this.rounds.isReady(nodeId))) return;
     const why = isHeard ? `it has yet to get ${entriesBehind} entries` : 'it is not heard from';
