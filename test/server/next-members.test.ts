@@ -119,6 +119,19 @@ describe('a node that joins', () => {
     expect(again).toMatch(/n\.abcdef01$/);
   });
 
+  test('that asks again is told when it wants something else than at first', () => {
+    const joined = nextMembers(three, joining('n4', { replaces: 'n2' }), around()) as ClusterMembers;
+    expect(refusalOf(joined, joining('n4', { replaces: 'n2' }))).toBe('no change');
+    for (const other of [{}, { replaces: 'n3' }, { isLearner: true }]) {
+      expect(refusalOf(joined, joining('n4', other))).toMatch(/^CONFLICT: .* already, with --replace n2:/);
+    }
+    const learns = nextMembers(three, joining('n4', { isLearner: true }), around()) as ClusterMembers;
+    expect(refusalOf(learns, joining('n4'))).toMatch(/^CONFLICT: .* already, with --learner:/);
+    // What it has become since is no fault of its command.
+    const votes = settled(nextMembers(joined, { kind: 'promote', nodeIds: ['n4'] }, around()));
+    expect(refusalOf(votes, joining('n4', { replaces: 'n2' }))).toBe('no change');
+  });
+
   test('needs a name and an address that nobody has', () => {
     expect(refusalOf(three, joining('n2'))).toMatch(
       /^CONFLICT: there is a node n2 at n2:1: choose another name/,

@@ -100,6 +100,7 @@ function join(now: ClusterMembers, change: Join): ClusterMembers | undefined {
   }
   // The answer was lost, or the node was stopped before it had it.
   if (again !== undefined) {
+    checkSameWish(again, change);
     const next = move(now, again.nodeId, address);
     if (token === undefined || used !== undefined) return next;
     return { ...(next ?? now), usedTokens: [...usedTokens, { ...token, nodeId: again.nodeId }] };
@@ -113,6 +114,17 @@ function join(now: ClusterMembers, change: Join): ClusterMembers | undefined {
     usedTokens: token === undefined ? usedTokens : [...usedTokens, { ...token, nodeId }],
     removed: now.removed,
   };
+}
+
+/** Throws when a node that waits as a member asks for another part than it has: it would not get it. */
+function checkSameWish({ nodeId, role, replaces }: ClusterMember, change: Join): void {
+  // Who votes has been promoted since, whatever it asked for.
+  if (role !== 'newcomer' && role !== 'learner') return;
+  if ((role === 'learner') === change.isLearner && replaces === change.replaces) return;
+  const replacing = replaces === undefined ? 'neither --replace nor --learner' : `--replace ${replaces}`;
+  const fact = `node ${nodeId} has joined already, with ${role === 'learner' ? '--learner' : replacing}`;
+  const advice = `start it as before, or remove it (kvorum member remove ${nodeId}) and its data folder`;
+  throw new KvorumError('CONFLICT', `${fact}: ${advice}`);
 }
 
 /** Throws unless the cluster has a place for one node more, under this name and at this address. */
