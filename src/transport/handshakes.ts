@@ -1,9 +1,9 @@
 // When TLS handshakes at a node's address begin. Each takes some milliseconds of the loop, so there is a
 // pause between two beginnings, and only some run at once: a crowd must not hold up those who are in.
-// Connections from addresses of members go first, then those of the address that has the fewest which are not
-// through: who opens many of them keeps nobody else out. Of one address the newest goes first: when there are
-// too many, the doors close those that have waited longest (doors.ts), and their handshakes would be work for
-// nothing.
+// Connections from addresses of members have every second turn, and no more while others wait: an address
+// proves nothing. Of the others those go first whose address has the fewest which are not through: who opens
+// many of them keeps nobody else out. Of one address the newest goes first: when there are too many, the
+// doors close those that have waited longest (doors.ts), and their handshakes would be work for nothing.
 
 import type { Socket } from 'node:net';
 import { originOf } from './doors.js';
@@ -37,6 +37,7 @@ export class Handshakes {
   private readonly running = new Set<Socket>();
   private isPausing = false;
   private hasArrived = false;
+  private wasMemberLast = false;
 
   constructor(options: HandshakesOptions) {
     this.options = options;
@@ -83,6 +84,7 @@ export class Handshakes {
     if (this.isPausing) return;
     const next = this.running.size < this.options.runningMax ? this.next() : undefined;
     if (next === undefined) return;
+    this.wasMemberLast = this.members.has(next);
     this.forget(next);
     this.running.add(next);
     setTimeout(() => this.makeRoom(next), busyMsMax);
@@ -103,7 +105,7 @@ export class Handshakes {
 
   private next(): Socket | undefined {
     const [member] = this.members;
-    if (member !== undefined) return member;
+    if (member !== undefined && !this.wasMemberLast) return member;
     let next: Socket | undefined;
     let fewest = Infinity;
     for (const socket of this.others) {
@@ -112,7 +114,7 @@ export class Handshakes {
       fewest = count;
       next = socket;
     }
-    return next;
+    return next ?? member;
   }
 
   private forget(socket: Socket): void {

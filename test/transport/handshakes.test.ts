@@ -48,6 +48,15 @@ test('one address that comes faster than handshakes begin keeps no other one out
   expect(begun.slice(-2)).toContain(early);
 });
 
+test('a stranger at the address of a member keeps nobody else out', () => {
+  const { begun, handshakes, from } = crowd();
+  for (let i = 0; i < 100; i++) handshakes.arrive(from('10.0.0.9'));
+  const guests = [from('10.0.0.2'), from('10.0.0.3')];
+  for (const guest of guests) handshakes.arrive(guest);
+  vi.advanceTimersByTime(12);
+  expect(begun.map((socket) => guests.includes(socket))).toEqual([false, true, false, true, false]);
+});
+
 test('connections that arrive are accepted before the next handshake, but cannot put it off for ever', () => {
   const { begun, handshakes, from } = crowd();
   const all: Socket[] = [];
