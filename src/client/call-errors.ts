@@ -94,8 +94,10 @@ export function connectError(
     );
   }
   const message =
-    `no leader answered within ${timeoutMs} ms (${seen.words}); ` +
-    `check the endpoints and that a majority of the nodes runs`;
+    failure.code === 'IDENTITY'
+      ? `${failure.message} (${seen.words}); check the endpoints and the authority that it was given`
+      : `no leader answered within ${timeoutMs} ms (${seen.words}); ` +
+        `check the endpoints and that a majority of the nodes runs`;
   return withCodeInStack(new KvorumError('UNAVAILABLE', message, { details, cause: failure }));
 }
 

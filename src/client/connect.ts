@@ -38,8 +38,8 @@ const leaderProbe: EngineGet = {
 /**
  * A client of the cluster that `endpoints` belong to. Resolves once a leader with a majority has answered, or
  * at once with `lazy`. Rejects with INVALID_ARGUMENT, with CONFIG for certificates and keys that cannot be
- * used, with DENIED when nodes let this client in no more, with ABORTED, or with UNAVAILABLE after
- * `timeoutMs`, saying what became of each address.
+ * used, with DENIED when nodes let this client in no more, with ABORTED, or with UNAVAILABLE, saying what
+ * became of each address: after `timeoutMs`, or as soon as it has refused the certificates of all endpoints.
  */
 export async function connect(options: ConnectOptions): Promise<KvorumClient> {
   const given = check.optionsOf(options, 'connect');
@@ -53,11 +53,13 @@ export async function connect(options: ConnectOptions): Promise<KvorumClient> {
   tryToListen(signal);
   const begunAtMs = platform.nowMs();
   const credentials = isSecure ? await credentialsOf(given.tls, timeoutMs, signal) : undefined;
+  const { onEnded, distrust } = watchTrust(endpoints);
   const network = new WebSocketClient({
     // The engine stops before; this is what a single large message may add.
     bufferedBytesMax: 2 * limits.connectionBufferBytesMax,
     holdsProcess: !allowExitOnIdle,
     credentials,
+    onEnded,
   });
   const addresses = { endpoints, endpointsOnly, limits };
   const engine = allowExitOnIdle
@@ -68,11 +70,31 @@ export async function connect(options: ConnectOptions): Promise<KvorumClient> {
   engine.start();
   if (lazy) return client;
   const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - begunAtMs));
-  const failure = await reachLeader(engine, leftMs, signal);
+  const failure = await Promise.race([reachLeader(engine, leftMs, signal), distrust]);
   if (failure === undefined) return client;
   const seen = { words: engine.describe(), endpoints: engine.reasons() };
   await client.close();
   throw connectError(failure, timeoutMs, seen);
+}
+
+/**
+ * `distrust` resolves once every endpoint has shown a certificate that is not believed: waiting mends nothing
+ * then. One that does not answer may still be a good one.
+ */
+function watchTrust(endpoints: readonly string[]): {
+  readonly onEnded: (address: string, isDistrusted: boolean) => void;
+  readonly distrust: Promise<KvorumError>;
+} {
+  const possible = new Set(endpoints);
+  let resolve: (error: KvorumError) => void;
+  const distrust = new Promise<KvorumError>((given) => (resolve = given));
+  const onEnded = (address: string, isDistrusted: boolean): void => {
+    if (isDistrusted) possible.delete(address);
+    else if (endpoints.includes(address)) possible.add(address);
+    if (possible.size === 0)
+      resolve(new KvorumError('IDENTITY', 'no endpoint is a node that this client trusts'));
+  };
+  return { onEnded, distrust };
 }
 
 /** What all nodes are dialed with. Gives up with `connect`: a function of the caller may never answer. */

@@ -117,6 +117,24 @@ describe('a client with a certificate of the cluster', () => {
     }
   });
 
+  test('does not wait in connect when it believes no endpoint, and does while one may be good', async () => {
+    const { endpoint } = await startListener(issued(stranger, 'node/n1'));
+    for (const tls of [user, () => user]) {
+      expect(await errorOf(connect({ endpoints: [endpoint], tls, timeoutMs: 5_000 }))).toMatchObject({
+        code: 'UNAVAILABLE',
+        message: expect.stringMatching(
+          /^no endpoint is a node that .*authority is not trusted here/,
+        ) as string,
+      });
+    }
+    const good = await startServer(node);
+    const options = { endpoints: [endpoint, good.endpoint], tls: user };
+    await using kv = await connect({ ...options, timeoutMs: patienceMs });
+    await kv.put('k', 'v');
+    await good.stop();
+    await expect(connect({ ...options, timeoutMs: 200 })).rejects.toThrow('no leader answered within');
+  });
+
   test('sends its request to a node that has proved who it is', async () => {
     const { endpoint, heard } = await startListener(node);
     await using kv = await connect({ endpoints: [endpoint], tls: user, lazy: true });

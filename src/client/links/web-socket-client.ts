@@ -4,6 +4,7 @@
 
 // By its name: what makes CommonJS of modules (jest, with ts-jest) may not find a default export.
 import { WebSocket } from 'ws';
+import { KvorumError } from '../../base/errors.js';
 import { codeHeader } from '../../wire/clients/refusal.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';
@@ -18,6 +19,11 @@ export interface WebSocketClientOptions {
   readonly holdsProcess: boolean;
   /** All nodes are dialed with TLS and these; `undefined`: without. */
   readonly credentials?: CredentialSource | undefined;
+  /**
+   * A link to `address` has ended, and the handler has heard of it. `isDistrusted`: for the certificate that
+   * was shown there, and this client has no other authority to try.
+   */
+  readonly onEnded?: (address: string, isDistrusted: boolean) => void;
 }
 
 /** How long a closed socket may wait for the other side's close frame. */
@@ -73,7 +79,7 @@ export class WebSocketClient implements ClientNetwork {
     }
     this.sockets.set(link, socket);
     this.living.add(socket);
-    this.listen(link, socket, dial);
+    this.listen(link, address, socket, dial);
     return link;
   }
 
@@ -108,10 +114,11 @@ export class WebSocketClient implements ClientNetwork {
     if (this.living.size === 0) platform.setImmediate(() => this.reportDrained());
   }
 
-  private listen(link: LinkId, socket: WebSocket, dial: TlsDial | undefined): void {
+  private listen(link: LinkId, address: string, socket: WebSocket, dial: TlsDial | undefined): void {
     let fault: string | undefined;
     let isOpen = false;
     let isDenied = false;
+    let isDistrusted = false;
     socket.on('open', () => {
       isOpen = true;
       if (this.sockets.has(link)) this.handler?.onOpen(link);
@@ -135,6 +142,7 @@ export class WebSocketClient implements ClientNetwork {
       });
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
+      isDistrusted ||= KvorumError.is(error, 'IDENTITY');
       fault ??= isOpen ? wordsOf(error) : dialFaultOf(error, dial !== undefined);
     });
     socket.on('close', (code, reason) => {
@@ -142,6 +150,7 @@ export class WebSocketClient implements ClientNetwork {
       this.living.delete(socket);
       const text = reason.length > 0 ? reason.toString('utf8') : `connection closed (${code})`;
       if (this.sockets.delete(link)) this.handler?.onClosed(link, fault ?? text, isDenied && !mayRenew);
+      this.options.onEnded?.(address, isDistrusted && !mayRenew);
       if (this.living.size === 0) this.reportDrained();
     });
   }
