@@ -85,7 +85,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/engine/connections.ts',
-        find: 'if (hello.earlierIds?.includes(context.clusterId)) this.restored(connection, hello);',
+        find: 'if (hello.earlierIds?.includes(ownId)) return true;',
         replace: '',
       },
     ],

@@ -247,6 +247,26 @@ describe('a cluster that was lost and restored', () => {
     expect(applied() - before).toBe(1);
   });
 
+  test('is followed to another one when it was of the wrong backup', async () => {
+    await using c = await testCluster({ nodes: 1, seed: 1 });
+    const kv = c.client();
+    await kv.put('a', 'right');
+    const right = await save(c, kv);
+    await kv.put('a', 'wrong');
+    const wrong = await save(c, kv);
+    await using view = await kv.live();
+    const shown = (): string => [...view].map((entry) => `${entry.keyText}=${entry.text()}`).join();
+    await c.restore(wrong.pieces);
+    await kv.get('a').catch(ignoreFailure);
+    const lost = await kv.put('b', 'lost');
+    await c.waitFor(() => shown() === 'a=wrong,b=lost');
+    await c.advance(2_000);
+    await c.restore(right.pieces);
+    await c.waitFor(() => shown() === 'a=right');
+    expect((await kv.put('c', '1')).revision).toBeGreaterThan(lost.revision);
+    c.check();
+  });
+
   test('may be lost again and again, and needs a whole backup', async () => {
     await using c = await testCluster({ nodes: 2, seed: 1 });
     const kv = c.client();

@@ -266,7 +266,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   // ---- the link
 
   linkOpened(): void {
-    const { clusterId } = this.context;
+    // A node of a later restore does not know this one, and would refuse it: its hello is judged here.
+    const clusterId = this.context.lineage.isRestored ? undefined : this.context.clusterId;
     this.outbox.add({ kind: 'hello', ...ownVersions, clusterId }, undefined, 0);
     this.flush(this.context.env.clock.nowMs());
   }

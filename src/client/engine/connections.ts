@@ -3,6 +3,7 @@
 // all of lower ones; a node that does not act as leader is not taken for one because others still say so.
 
 import { KvorumError } from '../../base/errors.js';
+import type { Revision } from '../../kv/commands.js';
 import type { Member, ServerHello } from '../../wire/clients/answers.js';
 import { agreedProtocol, ownVersions } from '../../wire/versions.js';
 import { Connection, type ConnectionEvents } from './connection.js';
@@ -188,9 +189,9 @@ export class Connections {
 
   /**
    * Whether a node that greets is the right one. Learns the cluster from the first, and the members from
-   * each.
+   * each. `seen`: the newest revision that this client was told of.
    */
-  greeted(connection: Connection, hello: ServerHello): KvorumError | 'duplicate' | undefined {
+  greeted(connection: Connection, hello: ServerHello, seen: Revision): KvorumError | 'duplicate' | undefined {
     const { context } = this;
     try {
       agreedProtocol(ownVersions, hello, 'this client', 'the node');
@@ -201,19 +202,31 @@ export class Connections {
     if (hello.clusterId === '')
       return new KvorumError('UNAVAILABLE', 'the node has not formed a cluster yet');
     context.clusterId ??= hello.clusterId;
-    if (hello.earlierIds?.includes(context.clusterId)) this.restored(connection, hello);
+    if (this.isSuccessor(hello, context.clusterId, seen)) {
+      context.lineage.left(context.clusterId);
+      this.restored(connection, hello);
+    }
     if (hello.clusterId !== context.clusterId) {
       const message =
         `the node belongs to cluster ${hello.clusterId}, this client to ${context.clusterId}; ` +
         `give endpoints of one cluster only`;
       return new KvorumError('IDENTITY', message);
     }
+    context.lineage.accepted(hello);
     if (!this.endpointsOnly) this.members = hello.members;
     const other = this.readyTo(hello.nodeId);
     return other !== undefined && other !== connection ? 'duplicate' : undefined;
   }
 
-  /** The cluster of this client is gone; another one was made of its backup. */
+  /** Whether the node is of a cluster that has taken the place of this client's, `ownId`. */
+  private isSuccessor(hello: ServerHello, ownId: string, seen: Revision): boolean {
+    if (hello.earlierIds?.includes(ownId)) return true;
+    if (hello.clusterId === ownId || !this.context.lineage.isLaterSibling(hello, seen)) return false;
+    // One backup may have been restored twice on purpose: a cluster that answers is not left for its sibling.
+    return [...this.all].every(({ state }) => state !== 'ready');
+  }
+
+  /** The cluster of this client is gone; another one was made of a backup. */
   private restored(first: Connection, { clusterId }: ServerHello): void {
     this.context.clusterId = clusterId;
     this.termMax = 0;

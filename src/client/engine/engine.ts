@@ -303,7 +303,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onHello(connection: Connection, hello: ServerHello): KvorumError | 'duplicate' | undefined {
-    return this.connections.greeted(connection, hello);
+    return this.connections.greeted(connection, hello, this.seen.revision);
   }
 
   onRestored(): void {

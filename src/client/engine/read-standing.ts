@@ -41,6 +41,10 @@ export class ReadStanding {
 export class SeenRevision {
   private newest: Revision = 0;
 
+  get revision(): Revision {
+    return this.newest;
+  }
+
   heard(answer: EngineResult): void {
     if ('revision' in answer) this.saw(answer.revision);
   }

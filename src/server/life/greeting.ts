@@ -38,7 +38,9 @@ export function formationFrame(
 
 /** `view`: where members are now. */
 export function serverHelloOf(view: ClusterView, running: Running): ServerHello {
-  const { own, formation, replica } = running;
+  const { own, formation, replica, opened } = running;
+  const { compactedRevision } = opened.stateMachine;
+  const { earlierIds } = formation;
   const { leaderId, currentTerm: term } = replica.raft;
   return {
     kind: 'hello',
@@ -46,7 +48,7 @@ export function serverHelloOf(view: ClusterView, running: Running): ServerHello 
     formatLevelMax: own.formatLevelMax,
     formatLevel: formatLevelOf(running),
     clusterId: formation.clusterId,
-    ...(formation.earlierIds === undefined ? {} : { earlierIds: formation.earlierIds }),
+    ...(earlierIds === undefined ? {} : { earlierIds, compactedRevision }),
     nodeId: own.nodeId,
     members: view.serving,
     leaderId,

@@ -60,6 +60,8 @@ const serverHello = hello(
   {
     /** Of clusters whose backup this one was made of: whoever belongs to one of them begins anew. */
     earlierIds: arrayOf(clusterId, fieldLimits.earlierClustersMax),
+    /** With `earlierIds`: as applied on this node. Tells the later of two restores of one origin. */
+    compactedRevision: optional(count),
   },
 );
 export type ServerHello = FrameOf<typeof serverHello>;
