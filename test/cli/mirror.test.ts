@@ -367,6 +367,13 @@ test('stops for another source, another range, and keys that no mirror wrote', a
   expect(await stateOf(target)).toEqual(await stateOf(source));
 });
 
+test('a source that was never written to is copied like any other', async () => {
+  await using pair = await Pair.start();
+  await pair.target.put('mine', '1');
+  expect(await pair.mirror({ overwrite: true, switchOver: true }).ended).toBeUndefined();
+  expect(await stateOf(pair.target)).toEqual([]);
+});
+
 test('of two at once, one stops, and nothing is mixed', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;

@@ -19,7 +19,7 @@ const keysMax = 10_000;
 
 /** `source`, `target`: entries in the order of their keys. */
 export async function* copySteps(
-  source: AsyncIterable<Entry>,
+  source: AsyncIterable<Entry> | Iterable<Entry>,
   target: AsyncIterable<Entry>,
 ): AsyncGenerator<CopyStep, void> {
   let writes: WriteStep[] = [];
@@ -51,7 +51,7 @@ export function isMirrored({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseI
   return leaseId === 0 && keyText !== recordKey;
 }
 
-async function* mirrored(entries: AsyncIterable<Entry>): AsyncGenerator<Entry, void> {
+async function* mirrored(entries: AsyncIterable<Entry> | Iterable<Entry>): AsyncGenerator<Entry, void> {
   for await (const entry of entries) if (isMirrored(entry)) yield entry;
 }
 

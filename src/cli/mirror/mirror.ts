@@ -152,12 +152,10 @@ export class Mirror {
     const { revision, through: after } = begun;
     const rest = { ...range, after, signal };
     // Before the first write there is nothing, and no revision to read at.
-    if (revision > 0) {
-      const wanted = entriesOf(this.outages, 'source', source, { ...rest, revision });
-      const found = entriesOf(this.outages, 'target', target, rest);
-      for await (const { writes, through } of copySteps(wanted, found)) {
-        await this.keep(writes, { ...begun, through });
-      }
+    const wanted = revision === 0 ? [] : entriesOf(this.outages, 'source', source, { ...rest, revision });
+    const found = entriesOf(this.outages, 'target', target, rest);
+    for await (const { writes, through } of copySteps(wanted, found)) {
+      await this.keep(writes, { ...begun, through });
     }
     await this.keep([], { ...begun, phase: 'following', through: undefined });
   }
