@@ -1,12 +1,15 @@
 // Lines of an export: whatever is in a key or a value comes back, and what is wrong with a line that somebody
 // has edited is told with its column.
 
+import { PassThrough } from 'node:stream';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { LineFault, parseEntryLine } from '../../src/cli/backups/entry-lines.js';
+import { importEntries } from '../../src/cli/backups/import.js';
 import { linesOf } from '../../src/cli/backups/text-lines.js';
 import { jsonOf } from '../../src/cli/terminal/escapes.js';
 import { bytesToJson } from '../../src/cli/terminal/output.js';
+import type { KvorumClient } from '../../src/client/index.js';
 
 const bytesOf = fc.oneof(
   fc.uint8Array({ minLength: 1, maxLength: 40 }),
@@ -69,4 +72,30 @@ test('lines are the same however the text is cut, and what is no text is named',
   };
   for (let cut = 1; cut <= text.length; cut++) expect(await lines(cut)).toEqual(['a\r', 'ä', '', '€uro']);
   await expect(lines(3, Buffer.from('a\nb\xff\n', 'latin1'))).rejects.toThrow(/file, line 2.*UTF-8/);
+});
+
+test('a value that is too large is named with its place, however large', async () => {
+  const read = async (valueBytes: number, character = 'v'): Promise<void> => {
+    const text = Buffer.from(`${jsonOf({ key: '\0'.repeat(4_096), value: character.repeat(valueBytes) })}\n`);
+    const chunks = Array.from({ length: Math.ceil(text.length / 65_536) }, (_, at) =>
+      text.subarray(at * 65_536, (at + 1) * 65_536),
+    );
+    for await (const line of linesOf(ReadableStream.from(chunks), 'file')) parseEntryLine(line);
+  };
+  // The longest line that is right.
+  await read(1_048_576, '\0');
+  await expect(read(7_300_000)).rejects.toThrow(LineFault);
+  await expect(read(9_000_000)).rejects.toThrow('file, line 1: it has more than');
+});
+
+test('an import that waits for its next line ends when it is interrupted', async () => {
+  const stdin = new PassThrough();
+  const spy = vi.spyOn(process, 'stdin', 'get').mockReturnValue(stdin as unknown as typeof process.stdin);
+  onTestFinished(() => spy.mockRestore());
+  const controller = new AbortController();
+  const options = { file: '-', only: 'all', json: true, timeoutMs: 1, signal: controller.signal } as const;
+  // Without a line nothing is asked of it.
+  const importing = importEntries({} as KvorumClient, options);
+  controller.abort();
+  await expect(importing).rejects.toMatchObject({ name: 'AbortError' });
 });

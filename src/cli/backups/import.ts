@@ -3,6 +3,7 @@
 // twice. Must never write a key that is not what its condition wants at the very moment of the write.
 
 import { createReadStream, statSync } from 'node:fs';
+import { addAbortSignal } from 'node:stream';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import { escapeKey } from '../terminal/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
@@ -142,7 +143,8 @@ async function* batchesOf(entries: AsyncIterable<NumberedLine>): AsyncGenerator<
 
 async function* entriesOf({ file, only, signal }: ImportOptions): AsyncGenerator<NumberedLine, void> {
   const name = nameOf(file);
-  const source = file === '-' ? process.stdin : createReadStream(file);
+  // A terminal or a pipe may never bring another line.
+  const source = addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
   let number = 0;
   for await (const line of linesOf(source, name)) {
     number++;

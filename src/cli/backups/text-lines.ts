@@ -2,8 +2,11 @@
 
 import { UsageError } from '../terminal/exit-codes.js';
 
-/** The longest line that a value can take: every byte of it as six characters. */
-const lineBytesMax = 16 * 1_048_576;
+/**
+ * Room for the largest key and value, every byte as six characters. Not much more: at 8 MiB of text the
+ * pattern of entry-lines.ts runs out of stack.
+ */
+const lineBytesMax = 7 * 1_048_576;
 const lineFeed = 0x0a;
 
 /** Without their ends. Throws `UsageError` for what cannot be read, or is no text in UTF-8. */
