@@ -10,6 +10,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Credentials, type CredentialTexts } from '../../src/certificates/credentials.js';
 import { initAuthority } from '../../src/cli/certificates/authority.js';
 import { createFile, replaceFile } from '../../src/cli/certificates/files.js';
+import { localCertificates } from '../../src/cli/certificates/local.js';
 import { makeCertificates, signRequests } from '../../src/cli/certificates/making.js';
 import { renewCertificates } from '../../src/cli/certificates/renewal.js';
 import { nextStep, takeStep } from '../../src/cli/certificates/rotation.js';
@@ -137,6 +138,15 @@ describe('after a crash at any write', () => {
     );
   });
 
+  test('a local cluster gets the certificates that it lacks', () => {
+    const makeAll = (): unknown => localCertificates(root, ['n1']);
+    cutAtEachCall(makeAll, () => {
+      makeAll();
+      expect(shownBy()).toHaveLength(2);
+      expectTrust([textOf('ca.crt')], shownBy());
+    });
+  });
+
   test('a request is asked or signed by the same command', () => {
     initAuthority(folder, 'shop', 10, nowMs);
     const far = join(root, 'far');
@@ -208,6 +218,22 @@ describe('while the authority is replaced', () => {
     expect(textOf('ca.crt').text).toContain(company);
     expect(textOf('ca.crt').text.match(/BEGIN/g)).toHaveLength(2);
     expect(nextStep(folder, nowMs)).toBe(1);
+  });
+
+  test('the old one is never taken for the new one, whose key is missing', () => {
+    const laterMs = nowMs + 60_000;
+    const [oldKey, nextKey] = [textOf('ca.key').text, join(folder, 'ca-next.key')];
+    takeStep(folder, 1, laterMs);
+    // Only ca.crt and ca.key were kept.
+    const newKey = textOf('ca-next.key').text;
+    rmSync(nextKey);
+    expect(() => nextStep(folder, laterMs)).toThrow(`put it back as ${nextKey}`);
+    createFile(nextKey, newKey, 'secret');
+    takeStep(folder, nextStep(folder, laterMs), laterMs);
+    expect(nextStep(folder, laterMs)).toBe(3);
+    // The copy from the safe place is that of the old one.
+    replaceFile(join(folder, 'ca.key'), oldKey, 'secret');
+    expect(() => nextStep(folder, laterMs)).toThrow(`put it back as ${nextKey}`);
   });
 
   test('the old one may end before the new one signs', () => {

@@ -1,9 +1,10 @@
 // Certificates of a cluster that the command line makes for itself on this machine: made once, and kept with
 // its data.
 
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { commonFiles, defaultFolder, ownFiles } from '../../certificates/folder.js';
-import { hasAuthority, initAuthority } from './authority.js';
+import { initAuthority } from './authority.js';
 import { makeCertificates } from './making.js';
 
 const cluster = 'local';
@@ -20,18 +21,20 @@ export interface LocalCertificates {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** Those in the folder of a cluster, made where there are none. */
+/** Those in the folder of a cluster, made where they are missing: a first start may have been cut off. */
 export function localCertificates(directory: string, nodeIds: readonly string[]): LocalCertificates {
   const folder = join(directory, defaultFolder);
-  if (!hasAuthority(folder)) {
-    const nowMs = Date.now();
-    initAuthority(folder, cluster, days, nowMs);
-    const wanted = { hosts: [], cluster: undefined, days };
-    makeCertificates(folder, { ...wanted, kind: 'node', names: nodeIds }, nowMs);
-    makeCertificates(folder, { ...wanted, kind: 'user', names: [user] }, nowMs);
-  }
-  const { certificate: cert, key } = ownFiles(folder, { kind: 'user', name: user });
   const ca = commonFiles(folder).authorities;
+  const nowMs = Date.now();
+  if (!existsSync(ca)) initAuthority(folder, cluster, days, nowMs);
+  const makeMissing = (kind: 'node' | 'user', all: readonly string[]): void => {
+    const names = all.filter((name) => !existsSync(ownFiles(folder, { kind, name }).certificate));
+    if (names.length === 0) return;
+    makeCertificates(folder, { kind, names, hosts: [], cluster: undefined, days }, nowMs);
+  };
+  makeMissing('node', nodeIds);
+  makeMissing('user', [user]);
+  const { certificate: cert, key } = ownFiles(folder, { kind: 'user', name: user });
   return {
     config: { name: cluster, tls: { folder: defaultFolder } },
     client: { ca, cert, key },

@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
 import { commonFiles } from '../../certificates/folder.js';
 import { makeAuthority, makeKey, type Subject } from '../../certificates/issue.js';
+import { fingerprintOf } from '../../certificates/judge.js';
 import { isSignedBy } from '../../certificates/x509.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { pemOf, Signer, trustedIn, validAgain } from './authority.js';
@@ -27,6 +28,7 @@ export function nextStep(folder: string, nowMs: number): RotationStep {
   if (isNextTrusted(folder)) return 2;
   const signer = new Signer(folder, nowMs);
   if (signer.own.length === 1) return 1;
+  expectNewest(folder, signer);
   return oldLeavesIn(folder, signer).length === 0 ? 3 : 2;
 }
 
@@ -58,6 +60,17 @@ function isNextTrusted(folder: string): boolean {
   if (!existsSync(nextKey)) return false;
   const key = readKeyFile(nextKey);
   return trustedIn(folder).some((one) => one.checkPrivateKey(key));
+}
+
+/** Else the last step would keep the old authority and drop the new one. */
+function expectNewest(folder: string, { own, authority }: Signer): void {
+  const sinceMs = Date.parse(authority.certificate.validFrom);
+  const newer = own.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
+  if (newer === undefined) return;
+  const { authorities, authorityKey, nextKey } = commonFiles(folder);
+  const fact = `${authorityKey} is the key of the old authority, and that of the new one is missing`;
+  const other = `if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${authorities}`;
+  throw new UsageError(`${fact}: put it back as ${nextKey}; ${other}`);
 }
 
 function addAuthority(folder: string, { cluster, authority }: Signer, nowMs: number): void {
