@@ -1,7 +1,7 @@
 // A file that is there whole or not at all: written beside its name, synced, and only then given it. What an
 // earlier run has left beside it is replaced. Errors name the file and what the system says.
 
-import { open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
+import { lstat, open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KvorumError } from '../../client/index.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -17,6 +17,10 @@ export class WholeFile {
 
   /** For this account alone. Throws `UsageError` when it cannot be made. */
   static async create(path: string): Promise<WholeFile> {
+    // The name is given to a new file: a device, a pipe or a link would be gone, and its reader get nothing.
+    if ((await lstat(path).catch(() => undefined))?.isFile() === false) {
+      throw new UsageError(`cannot write ${path}: it is not a plain file; name one, or - for stdout`);
+    }
     try {
       await rm(partOf(path), { force: true });
       return new WholeFile(path, await open(partOf(path), 'wx', 0o600));

@@ -27,7 +27,7 @@ function addExport(program: Command): void {
     )
     .argument('[file]', 'replaced once all is there; by default stdout')
     .option('--revision <revision>', 'as the store was at this revision', integerParser(1))
-    .option('--leased', 'also keys that end with a lease; imported again they stay')
+    .option('--leased', 'also keys that end with a lease; import writes them without one')
     .action(async (file: string | undefined, flags: ExportFlags) => {
       const { exportEntries }: typeof Export = await import('../backups/export.js');
       const { revision, leased = false, json = false, timeout: timeoutMs } = flags;
