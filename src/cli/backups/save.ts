@@ -80,7 +80,7 @@ export async function saveFolder(
   const { term, index, commitIndex } = source.header;
   say(`its log ends with entry ${index} of term ${term}; it knew of ${commitIndex} to be committed`);
   if (source.isBehind) say('its disk was damaged, and it had not got everything back from the others');
-  say('of several nodes: kvorum backup inspect FILES says which one holds the most');
+  say('of several nodes: kvorum backup verify FILES says which one holds the most');
 }
 
 /**

@@ -136,8 +136,9 @@ export class Mirror {
       signal,
     })) {
       if (!isMirrored(entry)) continue;
-      const fact = `the target holds keys that no mirror has written, such as ${escapeKey(entry.key)}`;
-      throw new KvorumError('CONFLICT', `${fact}; ${overwriteAdvice}`);
+      const fact = `the target has keys of its own, such as ${escapeKey(entry.key)}`;
+      const warning = 'if it was switched over to, it is in use and no mirror should write to it';
+      throw new KvorumError('CONFLICT', `${fact}: ${warning}; ${overwriteAdvice}`);
     }
   }
 

@@ -18,8 +18,11 @@ const ofKind: Allowance = { lines: 20, windowMs: 10_000 };
 const ofSource: Allowance = { lines: 1, windowMs: 10_000 };
 /** Of one kind that everybody can cause who reaches the port, from any number of places. */
 const byAnyone: Allowance = { lines: 3, windowMs: 60_000 };
-/** Longest text of such a line, and of each of its fields: strangers have a part in what it says. */
-const wordsOfAnyoneMax = 160;
+/**
+ * Longest text of such a line, and of each of its fields: strangers have a part in what it says. Room for the
+ * rule, subject, issuer and expiry of a certificate that is refused.
+ */
+const wordsOfAnyoneMax = 220;
 /** Sources that are told apart at a time; further ones count as one. */
 const sourcesMax = 256;
 
