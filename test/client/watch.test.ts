@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Watch, WatchBatch, WatchOptions } from '../../src/client/index.js';
 import { errorOf, withCluster } from '../sim/test-cluster-bench.js';
+import { survivorsOf } from '../survivors.js';
 
 /** Takes batches until one has everything through the revision. */
 async function through(watch: Watch, revision: number): Promise<WatchBatch[]> {
@@ -269,6 +270,44 @@ test('a slow reader of a live view is told each key once', () =>
     await view.reached(revision);
     const { value } = (await changes.next()) as { value: WatchBatch };
     expect(told([value])).toEqual(['+a=3@4<old']);
+  }));
+
+test('a reader that never catches up does not keep what it has read', () =>
+  withCluster(async (kv, cluster) => {
+    await Promise.all(Array.from({ length: 100 }, () => kv.put('k', 'v'.repeat(20_000))));
+    await using watch = kv.watch({ startRevision: 1 });
+    const read: WeakRef<WatchBatch>[] = [];
+    while (read.length < 80) {
+      await cluster.advance(50);
+      read.push(new WeakRef((await watch.next()).value as WatchBatch));
+    }
+    // The window has room for 13 of them.
+    expect(await survivorsOf(read)).toBeLessThan(25);
+    expect(told(await through(watch, 100))).toHaveLength(20);
+  }));
+
+test('an aborted watch gives nothing of what is unread, and its position is behind what was read', () =>
+  withCluster(async (kv, cluster) => {
+    for (const value of ['1', '2', '3']) await kv.put('a', value);
+    const stop = new AbortController();
+    const watch = kv.watch({ startRevision: 1, signal: stop.signal });
+    await cluster.waitFor(() => watch.status.revision === 3);
+    await through(watch, 1);
+    stop.abort();
+    expect(await errorOf(watch.next())).toMatchObject({ code: 'ABORTED' });
+    expect(watch.position).toEqual({ revision: 1 });
+  }));
+
+test('a position with a sub that no revision has is refused before anything is sent', () =>
+  withCluster(async (kv) => {
+    const position = { revision: 1, sub: 2 ** 32 };
+    await kv.put('a', '1');
+    const refusal = await errorOf(kv.changesSince(position));
+    expect([refusal.code, refusal.message]).toEqual([
+      'INVALID_ARGUMENT',
+      expect.stringMatching(/position.sub/),
+    ]);
+    expect(() => kv.watch({ startAfter: position })).toThrow(/startAfter.sub/);
   }));
 
 describe('a closed client', () => {

@@ -69,7 +69,9 @@ export function positionOf(given: unknown, name: string): WatchPosition {
     check.invalid(`${field} is no field of a position; they are revision and sub`),
   );
   const known = { revision: check.revisionOf(revision, `${name}.revision`, 0) };
-  return sub === undefined ? known : { ...known, sub: check.revisionOf(sub, `${name}.sub`, 0) };
+  if (sub === undefined) return known;
+  if (check.revisionOf(sub, `${name}.sub`, 0) <= subMax) return { ...known, sub };
+  throw check.invalid(`${name}.sub must be at most ${subMax}, not ${sub}; give a position as it was given`);
 }
 
 export function rangesOf({ key, ranges, prefix, start, end }: WatchSelection): KeySpan[] {

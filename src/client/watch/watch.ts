@@ -15,7 +15,12 @@ export class OpenWatch implements Watch {
   readonly #subscription: Subscription;
   readonly #takers: Takers<WatchBatch>;
   readonly #signal: AbortSignal | undefined;
-  readonly #abort = { cancel: (cause: unknown): void => this.#end(abortedError(cause)) };
+  readonly #abort = {
+    cancel: (cause: unknown): void => {
+      this.#dropUnread();
+      this.#end(abortedError(cause));
+    },
+  };
   /** Those before `#next` were taken. */
   #batches: Arrived[] = [];
   #next = 0;
@@ -69,15 +74,14 @@ export class OpenWatch implements Watch {
     const waiting = this.#batches[this.#next];
     if (waiting === undefined) return this.#takers.wait();
     this.#next++;
-    if (!this.#hasUnread) this.#forget();
+    // Not only when all is read: a reader that is slower than the node never gets there.
+    if (2 * this.#next >= this.#batches.length) this.#forgetTaken();
     this.#take(waiting);
     return Promise.resolve({ done: false, value: waiting.batch });
   }
 
   return(): Promise<IteratorResult<WatchBatch, undefined>> {
-    // `await using` comes here a second time.
-    this.#isCut ||= this.#hasUnread;
-    this.#forget();
+    this.#dropUnread();
     this.close();
     return Promise.resolve(over);
   }
@@ -98,7 +102,14 @@ export class OpenWatch implements Watch {
     return this.#next < this.#batches.length;
   }
 
-  #forget(): void {
+  #forgetTaken(): void {
+    this.#batches = this.#batches.slice(this.#next);
+    this.#next = 0;
+  }
+
+  #dropUnread(): void {
+    // `await using` comes here a second time.
+    this.#isCut ||= this.#hasUnread;
     this.#batches = [];
     this.#next = 0;
   }
