@@ -158,6 +158,10 @@ export class Streams {
     if (reader.streams.size >= 2 * caller.limits.streamsMax) {
       throw new KvorumError('OVERLOADED', `${reader.streams.size} streams wait for this client to read`);
     }
+    // Closed ones leave the queue at their turn, which never comes while the client does not read.
+    if (reader.queue.length >= 4 * caller.limits.streamsMax) {
+      reader.queue = reader.queue.filter(({ id }) => reader.streams.has(id));
+    }
     this.readers.set(caller, reader);
     reader.lastId = requestId;
     const stream = new Stream(frame, reader, this.changed);

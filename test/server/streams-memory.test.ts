@@ -1,0 +1,30 @@
+// What a client can make a node keep by its streams.
+
+import { expect, test } from 'vitest';
+import { survivorsOf } from '../survivors.js';
+import { ClientsWorld } from './clients-world.js';
+
+test('streams that are opened and closed by a client that does not read do not gather', async () => {
+  const world = new ClientsWorld({ streamsMax: 10 });
+  world.connect(1);
+  world.buffered.set(1, 100_000_000);
+  const open = (requestId: number): void =>
+    world.say(1, { kind: 'openStream', requestId, topic: 'held', argument: Buffer.of(), creditBytes: 100 });
+  open(1);
+  world.held.sources.pop()?.put(5);
+  const closed: WeakRef<object>[] = [];
+  for (let requestId = 2; requestId <= 500; requestId++) {
+    open(requestId);
+    world.say(1, { kind: 'closeStream', requestId });
+    world.turns();
+    world.runDeferred();
+    closed.push(...world.held.sources.splice(0).map(({ out }) => new WeakRef(out)));
+  }
+  expect([closed.length, world.closed.size]).toEqual([499, 0]);
+  expect(await survivorsOf(closed)).toBeLessThanOrEqual(40);
+  // The one that is open has kept its turn.
+  world.buffered.set(1, 0);
+  world.clients.drained(1);
+  world.turns();
+  expect(world.take(1).filter(({ kind }) => kind === 'streamData')).toMatchObject([{ requestId: 1 }]);
+});
