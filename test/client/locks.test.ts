@@ -2,7 +2,7 @@
 // that has lost it without knowing.
 
 import { describe, expect, test, vi } from 'vitest';
-import { KvorumError, type Lock, type LockOptions } from '../../src/client/index.js';
+import { KvorumError, type Lock, type LockOptions, type Term } from '../../src/client/index.js';
 import { Line } from '../../src/client/recipes/line.js';
 import { Patience } from '../../src/client/recipes/patience.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
@@ -388,6 +388,28 @@ describe('an election', () => {
       stop.abort();
       await errorOf(watching);
       expect(seen.filter((leader) => leader !== undefined)).toEqual(['a', 'b', 'b']);
+    }));
+
+  test('that is aborted just as it is won ends', () =>
+    withCluster(async (kv, cluster) => {
+      const stop = new AbortController();
+      const work = async (term: Term): Promise<void> => {
+        stop.abort();
+        await cluster.waitFor(() => term.signal.aborted);
+      };
+      // Both are won by one message, and the first aborts the second.
+      const both = ['a', 'b'].map((name) => errorOf(kv.lead(name, work, { signal: stop.signal })));
+      expect(await Promise.all(both)).toMatchObject([{ code: 'ABORTED' }, { code: 'ABORTED' }]);
+    }));
+
+  test('without a leader is told once, whatever else is written under its name', () =>
+    withCluster(async (kv) => {
+      const leaders = kv.leader('scheduler')[Symbol.asyncIterator]();
+      expect(await leaders.next()).toEqual({ done: false, value: undefined });
+      await kv.put('scheduler/plan', 'none');
+      const token = await kv.lead('scheduler', (term) => term.token);
+      expect(await leaders.next()).toMatchObject({ value: { token } });
+      await leaders.return?.();
     }));
 });
 

@@ -26,8 +26,11 @@ export async function lead<T>(locks: Locks, candidacy: Candidacy, fn: LeadFuncti
     const stop = (): void => void term.release().catch(() => undefined);
     signal?.addEventListener('abort', stop);
     try {
-      const given = await fn(term);
-      if (term.isHeld) return given;
+      // Since it was elected others have had their turn, and `stop` hears of no abort before it listened.
+      if (!isAborted(signal)) {
+        const given = await fn(term);
+        if (term.isHeld) return given;
+      }
     } catch (error) {
       // What it was doing ended with its term.
       if (term.isHeld) throw error;
@@ -54,6 +57,7 @@ export async function* leaders(
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   const prefix = `${name}/`;
   const candidates = new Map<string, Leader['entry']>();
+  /** That was told last; 0: nobody leads. */
   let token: number | undefined;
   for await (const { kind, events, isFirst, more } of kv.watch({ prefix, current: true, signal })) {
     if (kind === 'resync' && isFirst) candidates.clear();
@@ -63,7 +67,7 @@ export async function* leaders(
     }
     if (more) continue;
     const [first] = contendersOf(prefix, [...candidates.values()]);
-    if (first?.token === token && token !== undefined) continue;
+    if ((first?.token ?? 0) === token) continue;
     token = first?.token ?? 0;
     yield first && { token: first.token, leaseId: first.entry.leaseId, entry: first.entry };
   }
