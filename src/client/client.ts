@@ -518,7 +518,8 @@ export class KvorumClient implements Kvorum {
     if (given.ttlMs === undefined) return put(leaseId, given);
     if (leaseId !== undefined) throw check.invalid('lease and ttlMs exclude each other; give one of them');
     const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
-    return this.#timedKeys.write(check.ttlOf(given.ttlMs), timeoutMs, (under, timeLeftMs) =>
+    const timed = { ttlMs: check.ttlOf(given.ttlMs), timeoutMs, signal: check.signalOf(given.signal) };
+    return this.#timedKeys.write(operation.key, timed, (under, timeLeftMs) =>
       put(under, { ...given, timeoutMs: timeLeftMs }),
     );
   }

@@ -219,6 +219,37 @@ test('a key with a time of its own goes after it, and never before', () =>
     expect(await kv.count()).toBe(0);
   }));
 
+describe('a put with a time of its own, while its lease is not granted,', () => {
+  test('ends with its signal, and leaves that lease to the others', () =>
+    withCluster(async (_kv, cluster) => {
+      const kv = cluster.client({ name: 'cut' });
+      await kv.get('a');
+      cluster.partition(['cut'], nodes);
+      const stop = new AbortController();
+      const aborted = errorOf(kv.put('a', '', { ttlMs: 60_000, signal: stop.signal }));
+      const other = kv.put('b', '', { ttlMs: 60_000, timeoutMs: 30_000 });
+      await cluster.advance(100);
+      stop.abort();
+      expect(await aborted).toMatchObject({ code: 'ABORTED', outcome: 'none', details: { key: 'a' } });
+      cluster.heal();
+      await other;
+      expect(await kv.count()).toBe(1);
+    }));
+
+  test('ends in its own time, though another has asked for that lease with more', () =>
+    withCluster(async (_kv, cluster) => {
+      const kv = cluster.client({ name: 'cut' });
+      await kv.get('a');
+      cluster.partition(['cut'], nodes);
+      const patient = kv.put('a', '', { ttlMs: 60_000, timeoutMs: 30_000 });
+      const beganMs = cluster.now;
+      await errorOf(kv.put('b', '', { ttlMs: 60_000, timeoutMs: 500 }));
+      expect(cluster.now - beganMs).toBeLessThan(600);
+      cluster.heal();
+      await patient;
+    }));
+});
+
 test.each([
   { changes: 0, isBusy: false, lateMsMax: 1_000 },
   { changes: 3, isBusy: true, lateMsMax: 1_000 },
