@@ -130,6 +130,17 @@ describe('undo', () => {
     expect(await kv.count({ prefix: 'many/' })).toBe(10_000);
   });
 
+  it('takes back an import of 10,000 keys, unless one of them was deleted since', async () => {
+    const steps = Array.from({ length: 10_000 }, (_, n) => ({ put: `many/${n}`, value: 'x' }));
+    const { revision } = await kv.batch(steps);
+    await kv.put('other', 'x');
+    expect((await kv.undo(revision)).keys).toBe(10_000);
+    expect(await kv.count()).toBe(1);
+    const again = await kv.batch(steps.slice(0, 6_001));
+    await kv.delete('many/999');
+    await expect(kv.undo(again.revision)).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+
   it('refuses where a key was written and deleted again', async () => {
     await kv.put('a', '1');
     const { revision } = await kv.delete('a');

@@ -112,24 +112,24 @@ export async function undo(calls: HistoryCalls, revision: Revision): Promise<Und
 /**
  * Holds when nobody has written the keys since. Of a key that was deleted that is asked as of a span, and of
  * many of them at once, since a transaction can name so many spans only: then of what lies between them too.
+ * So it is of all keys where a compare and a step for each are more than a transaction can have.
  */
 function stillAsOf(
   revision: Revision,
   keys: readonly ByteString[],
   last: ReadonlyMap<ByteString, ChangeRecord>,
 ): Compare[] {
+  const unchanged = (some: readonly ByteString[]): Compare => {
+    return { kind: 'unchanged', of: { start: some[0] ?? '', end: `${some.at(-1)}\x00` }, since: revision };
+  };
   const deleted = keys.filter((key) => last.get(key)?.deleted === true);
-  const [first] = deleted;
-  const spans =
-    first === undefined || deleted.length <= deletedAloneMax
-      ? deleted.map((key) => ({ start: key, end: `${key}\x00` }))
-      : [{ start: first, end: `${deleted.at(-1)}\x00` }];
-  return [
+  const compares = [
     ...keys.flatMap((of): Compare[] =>
       last.get(of)?.deleted === true ? [] : [{ kind: 'modRevision', of, relation: '=', number: revision }],
     ),
-    ...spans.map((of): Compare => ({ kind: 'unchanged', of, since: revision })),
+    ...(deleted.length <= deletedAloneMax ? deleted.map((key) => unchanged([key])) : [unchanged(deleted)]),
   ];
+  return compares.length + keys.length <= storeLimits.transactionOperationsMax ? compares : [unchanged(keys)];
 }
 
 /** What the keys were at a revision, in their order. */
