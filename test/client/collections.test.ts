@@ -465,3 +465,12 @@ test('types are those of the schema', () =>
     // @ts-expect-error An upgrade gives what the schema takes.
     kv.collection('users/', User, { version: 2, upgrade: () => ({ name: 'Ada' }) });
   }));
+
+test('an id of the greatest length can be watched', () =>
+  withClient(async (kv) => {
+    const users = kv.collection('users/', z.string());
+    const id = 'i'.repeat(4_096 - 'users/'.length);
+    await users.put(id, 'Ada');
+    await using view = await users.live({ key: id });
+    expect(view.get(id)?.value).toBe('Ada');
+  }));

@@ -196,6 +196,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   /** What the options select, whichever way, as ranges of keys. */
   #watched(given: LiveOptions): Pick<LiveOptions, 'key' | 'ranges' | keyof RangeSelection> {
     const ranges = rangesOf(given).map((span) => this.#spanOf(span));
+    // The range of a key of full length ends with more bytes than the end of a range may have.
+    if (given.key !== undefined) return { key: ranges[0]?.start };
     return { ranges, key: undefined, prefix: undefined, start: undefined, end: undefined };
   }
 }
