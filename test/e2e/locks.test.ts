@@ -190,6 +190,20 @@ describe('elect', () => {
     expect(await observer.result).toMatchObject({ code: 130, stderr: '' });
   });
 
+  test('does not stand again after SIGTERM, though its command outlasts its term', async () => {
+    const script = `trap 'echo told' TERM; echo begun; for turn in 1 2; do sleep 30 & wait; done`;
+    const candidate = start('elect', 'ending', '--ttl', '6s', ...inShell(script));
+    await untilSays(candidate, /begun\n/);
+    candidate.child.kill('SIGTERM');
+    await untilSays(candidate, /told\n/);
+    await takeAway('ending');
+    const isDecided = (): boolean =>
+      candidate.child.exitCode !== null || /begun.*begun/s.test(candidate.stdout());
+    await until(isDecided, 'its end, or another term');
+    expect(candidate.stdout()).not.toMatch(/begun.*begun/s);
+    expect(await candidate.result).toMatchObject({ code: 143, stderr: '' });
+  });
+
   test('without a command it leads until Ctrl-C; --json', async () => {
     const leader = start('elect', 'json', '--json', '--value', 'me');
     await untilSays(leader, /\}\n/);

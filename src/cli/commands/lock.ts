@@ -126,6 +126,7 @@ async function stand(
       let exitCode = 0;
       if (command.length > 0) {
         exitCode = await runWhileHeld(term, command, connectionVariables(flags), interruption);
+        if (!term.isHeld) interruption.heedPassedTermination();
       } else {
         await tell(term, flags);
         await endOf(term.signal);

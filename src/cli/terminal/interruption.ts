@@ -15,8 +15,10 @@ export class Interruption {
   readonly #controller = new AbortController();
   #receiver: ((signal: NodeJS.Signals) => void) | undefined;
   #exitCode = 0;
+  #hasPassedTermination = false;
   readonly #hear = (signal: NodeJS.Signals): void => {
     if (this.#receiver !== undefined) {
+      this.#hasPassedTermination ||= signal === 'SIGTERM';
       this.#receiver(signal);
       return;
     }
@@ -42,6 +44,11 @@ export class Interruption {
   /** Who gets signals from now on; `undefined`: this process. */
   passTo(receiver: ((signal: NodeJS.Signals) => void) | undefined): void {
     this.#receiver = receiver;
+  }
+
+  /** A SIGTERM that was passed on counts for this process now: whoever sent it wants no further command. */
+  heedPassedTermination(): void {
+    if (this.#hasPassedTermination) this.#hear('SIGTERM');
   }
 
   /** Signals do again what they do to every process. */
