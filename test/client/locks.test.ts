@@ -4,7 +4,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Lock, type LockOptions, type Term } from '../../src/client/index.js';
 import { Line } from '../../src/client/recipes/line.js';
-import { Patience } from '../../src/client/recipes/patience.js';
+import { Patience } from '../../src/client/patience.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
 
 describe('a lock', () => {

@@ -11,7 +11,7 @@ import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Moment } from '../engine/liveness.js';
 import type { CallOptions } from '../options.js';
-import { Patience } from '../recipes/patience.js';
+import { Patience } from '../patience.js';
 
 interface SharedLease {
   readonly id: Promise<LeaseId>;

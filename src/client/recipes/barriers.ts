@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../kvorum.js';
 import type { LeaseState } from '../options.js';
 import { contendersOf, lookAt, type LineState } from './line.js';
-import type { Patience } from './patience.js';
+import type { Patience } from '../patience.js';
 
 /** Resolves when so many stand at the barrier, this one included. Its key goes with the lease. */
 export async function awaitParties(

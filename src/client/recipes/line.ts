@@ -12,7 +12,7 @@ import type { Entry } from '../entry.js';
 import type { Kvorum } from '../kvorum.js';
 import type { BytesLike, LeaseState, RangeOptions } from '../options.js';
 import type { PutStep, Transaction } from '../transactions/types.js';
-import type { Patience } from './patience.js';
+import type { Patience } from '../patience.js';
 
 /** Who stands in line. */
 export interface Contender {

@@ -8,7 +8,7 @@ import type { OpenLease } from '../leases/open-lease.js';
 import { isLate } from '../leases/timed-keys.js';
 import type { CallOptions, Guard, LeaseState } from '../options.js';
 import { Line, type Blockers, type Contender, type LineCalls } from './line.js';
-import { Patience } from './patience.js';
+import { Patience } from '../patience.js';
 import { Turns } from './turns.js';
 import type { Lock } from './types.js';
 

@@ -11,7 +11,7 @@ import type { OpenLease } from '../leases/open-lease.js';
 import type { BytesLike, LeaseState, TakeOptions, WriteOptions } from '../options.js';
 import type { Transaction } from '../transactions/types.js';
 import { isUncertain, seenThrough } from './line.js';
-import type { Patience } from './patience.js';
+import type { Patience } from '../patience.js';
 import type { Job, Queue } from './types.js';
 
 /** What is asked of the cluster. */

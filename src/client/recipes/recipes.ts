@@ -24,7 +24,7 @@ import { awaitParties } from './barriers.js';
 import { lead, leaders } from './elections.js';
 import { guardError } from './line.js';
 import { Locks, type LockWish } from './locks.js';
-import { patienceOf } from './patience.js';
+import { patienceOf } from '../patience.js';
 import { OpenQueue } from './queues.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './types.js';
 import { candidacyOf, defaultTtlMs, lockWishOf } from './wishes.js';

@@ -1,6 +1,6 @@
 // Tasks of one client that must not do something at the same time, in the order in which they came.
 
-import type { Patience } from './patience.js';
+import type { Patience } from '../patience.js';
 
 export class Turns {
   /** Of each name that somebody has, those who wait for it. */

@@ -1,9 +1,9 @@
 // What ends a wait before its time: the caller's signal, a time, a lease that is lost. What was waited for
 // goes on by itself: whoever began it looks after it.
 
-import { KvorumError } from '../../base/errors.js';
-import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
-import type { ClientEngine } from '../engine/engine.js';
+import { KvorumError } from '../base/errors.js';
+import { isAborted, listenTo, reasonOf, stopListening } from './abort-signals.js';
+import type { ClientEngine } from './engine/engine.js';
 
 export class Patience {
   readonly #stops: (() => void)[] = [];
