@@ -80,10 +80,10 @@ describe('kvorum backup save', () => {
     expect([code, stderr]).toEqual([1, expect.stringContaining('cannot write to stdout') as string]);
   });
 
-  test('goes on when nobody reads its words', async () => {
+  test.each(['stderr', 'stdout'] as const)('goes on when nobody reads its words on %s', async (stream) => {
     const cwd = temporaryFolder();
     const saving = startCommand(['backup', 'save', 'all.backup'], { cwd, environment: shared.environment });
-    saving.child.stderr?.destroy();
+    saving.child[stream]?.destroy();
     expect([(await saving.result).code, readdirSync(cwd)]).toEqual([0, ['all.backup']]);
   });
 

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { BackupTotals } from '../../backup/bodies.js';
 import { BackupDecoder } from '../../backup/decoder.js';
 import { BackupPacker } from '../../backup/packer.js';
-import type { BackupHeader } from '../../client/index.js';
+import { KvorumError, type BackupHeader } from '../../client/index.js';
 import { jsonOf } from '../terminal/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { formatBytes, say, writeData, writeJson, writeLine } from '../terminal/output.js';
@@ -58,8 +58,11 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
     `${isFile ? path : 'stdout'}: revision ${header.revision} from node ${header.nodeId}, ` +
     `${contentsOf(totals)}; the file has ${formatBytes(bytes)}`;
   // Stdout has the backup itself.
-  if (isFile) await (json ? writeJson(report) : writeLine(words));
-  else say(json ? jsonOf(report) : words);
+  if (!isFile) return say(json ? jsonOf(report) : words);
+  await (json ? writeJson(report) : writeLine(words)).catch((error: unknown) => {
+    // The file is whole, whether or not anybody listens.
+    if (!KvorumError.is(error) || error.details['errno'] !== 'EPIPE') throw error;
+  });
 }
 
 /** Of a node that is stopped. What the copy of its store takes is given back in any case. */
