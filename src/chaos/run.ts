@@ -241,18 +241,7 @@ export class ChaosRun {
   ): ChaosEvidence {
     const { plan, clients, keys } = this.options;
     const seen = this.earlier === undefined ? [this.observer] : [this.earlier, this.observer];
-    const {
-      operations,
-      orders,
-      watched,
-      held,
-      leased,
-      leasedKeysLeft,
-      finalShelves,
-      faults,
-      exits,
-      noticed,
-    } = this;
+    const { operations, orders, watched, held, leased, finalShelves, faults, exits, noticed } = this;
     return {
       ...part,
       plan,
@@ -263,7 +252,7 @@ export class ChaosRun {
       watched,
       held,
       leased,
-      leasedKeysLeft,
+      leasedKeysLeft: this.leasedKeysLeft,
       finalShelves,
       faults,
       ...(this.loss === undefined ? {} : { loss: this.loss }),

@@ -92,6 +92,22 @@ describe('a queue', () => {
       expect((await queue.take()).entry.text()).toBe('letter');
     }));
 
+  test('gives a job that came back while later ones were looked at', () =>
+    withCluster(async (kv, cluster) => {
+      const queue = kv.queue('mail');
+      await kv.batch(Array.from({ length: 101 }, (_, at) => ({ putStamped: 'mail/items/', value: `${at}` })));
+      const first = await queue.take();
+      for (let at = 1; at <= 100; at++) await queue.take();
+      const worker = cluster.client();
+      const txn = worker.txn.bind(worker);
+      vi.spyOn(worker, 'txn').mockImplementationOnce(async (transaction, options) => {
+        const firstPage = await txn(transaction, options);
+        await first.giveBack();
+        return firstPage;
+      });
+      expect((await worker.queue('mail').take({ waitMs: 5_000 })).entry.text()).toBe('0');
+    }));
+
   test('that is closed gives back all jobs, also those that were taken at the same time', () =>
     withCluster(async (kv) => {
       const queue = kv.queue('mail');

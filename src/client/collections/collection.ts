@@ -193,7 +193,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     };
   }
 
-  /** What the options select, whichever way, as ranges of keys. */
+  /** What the options select, whichever way, in keys of the store. */
   #watched(given: LiveOptions): Pick<LiveOptions, 'key' | 'ranges' | keyof RangeSelection> {
     const ranges = rangesOf(given).map((span) => this.#spanOf(span));
     // The range of a key of full length ends with more bytes than the end of a range may have.

@@ -103,7 +103,8 @@ export async function undo(calls: HistoryCalls, revision: Revision): Promise<Und
       : [{ key: shownKey(key), revision: now }];
   });
   const names = written.map(({ key, revision: now }) => `${key} (now at ${now})`);
-  const fact = `undo: revision ${revision} was written over: ${names.join(', ') || 'by a later one'}`;
+  const how = names.length > 0 ? `: ${names.join(', ')}` : ', or too much was written since to tell';
+  const fact = `undo: revision ${revision} was written over${how}`;
   throw new KvorumError('CONFLICT', `${fact}; nothing was changed`, {
     details: { operation: 'undo', revision, changed: written },
   });

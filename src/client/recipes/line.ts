@@ -7,12 +7,12 @@
 import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { timeoutMsMax } from '../../wire/limits.js';
 import type { Entry } from '../entry.js';
 import type { Kvorum } from '../kvorum.js';
 import type { BytesLike, LeaseState, RangeOptions } from '../options.js';
-import type { PutStep, Transaction } from '../transactions/types.js';
 import type { Patience } from '../patience.js';
+import type { PutStep, Transaction } from '../transactions/types.js';
+import { seenThrough, seeThrough } from './see-through.js';
 
 /** Who stands in line. */
 export interface Contender {
@@ -34,17 +34,6 @@ export type LineCalls = Pick<Kvorum, 'txn' | 'delete' | 'range' | 'watch'>;
 
 /** Who of those before must leave first; when one of them does it is asked again. Nobody: it is its turn. */
 export type Blockers = (before: readonly Contender[]) => readonly Contender[];
-
-/**
- * What was sent is followed up for as long as it takes, whoever still waits: a key that came into being after
- * its client had given up would hold up everybody.
- */
-export const seenThrough = { timeoutMs: timeoutMsMax };
-
-/** Whether a write that was seen through has taken effect shows when it is tried again. */
-export function isUncertain(error: unknown): boolean {
-  return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED';
-}
 
 /** A place that was taken. */
 interface Place {
@@ -109,14 +98,7 @@ export class Line {
   async leave(token: Revision): Promise<void> {
     const { key } = this;
     const leaving = { compare: [{ key, createRevision: token }], success: [{ delete: key }] };
-    for (;;) {
-      try {
-        await this.#kv.txn(leaving, seenThrough);
-        return;
-      } catch (error) {
-        if (!isUncertain(error) || !this.#lease.isAlive) throw error;
-      }
-    }
+    await seeThrough(this.#kv, leaving, this.#lease);
   }
 
   async #enter(value: BytesLike): Promise<Place> {
@@ -129,8 +111,8 @@ export class Line {
         // Of an earlier stay, which is about to be deleted. To take it over would be to lose it with that.
         if (found.earlier !== undefined) await this.leave(found.earlier.createRevision);
       } catch (error) {
-        if (!isCrowded && KvorumError.is(error, 'TOO_LARGE')) isCrowded = true;
-        else if (!isUncertain(error) || !this.#lease.isAlive) throw error;
+        if (isCrowded || !KvorumError.is(error, 'TOO_LARGE')) throw error;
+        isCrowded = true;
       }
     }
   }
@@ -149,9 +131,10 @@ export class Line {
       succeeded: isAlone,
       results: outer,
       revision,
-    } = await this.#kv.txn(
+    } = await seeThrough(
+      this.#kv,
       { compare: [{ prefix, exists: false }], success: [put], failure: [{ transaction: join }] },
-      seenThrough,
+      this.#lease,
     );
     if (isAlone) return { token: revision, state: 'alone' };
     const { succeeded, results } = defined(outer[0]?.transaction, 'what became of a place in line');
@@ -163,9 +146,10 @@ export class Line {
   async #enterUnseen(value: BytesLike): Promise<Place | Occupied> {
     const key = this.key;
     const put: PutStep = { put: key, value, lease: this.#lease };
-    const { succeeded, results, revision } = await this.#kv.txn(
+    const { succeeded, results, revision } = await seeThrough(
+      this.#kv,
       { compare: [{ key, exists: false }], success: [put], failure: [{ get: key }] },
-      seenThrough,
+      this.#lease,
     );
     return succeeded ? { token: revision, state: 'unseen' } : { earlier: results[0]?.entry };
   }

@@ -9,9 +9,9 @@ import type { Entry } from '../entry.js';
 import type { Kvorum } from '../kvorum.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { BytesLike, LeaseState, TakeOptions, WriteOptions } from '../options.js';
-import type { Transaction } from '../transactions/types.js';
-import { isUncertain, seenThrough } from './line.js';
 import type { Patience } from '../patience.js';
+import type { Transaction } from '../transactions/types.js';
+import { seeThrough } from './see-through.js';
 import type { Job, Queue } from './types.js';
 
 /** What is asked of the cluster. */
@@ -82,11 +82,13 @@ export class OpenQueue implements Queue {
     return this.#lease;
   }
 
-  /** The oldest item that nobody has; or the revision at which there was none. */
+  /** The oldest item that nobody has; or the revision after which one may have become free. */
   async #claimNext(lease: OpenLease): Promise<OpenJob | Revision> {
     let after: string | undefined;
+    let firstRevision: Revision | undefined;
     for (;;) {
       const [items, claims] = await this.#look(after);
+      firstRevision ??= items.revision;
       for (const item of items.entries) {
         const id = item.keyText.slice(this.#items.length);
         if (claims.has(id)) continue;
@@ -94,7 +96,7 @@ export class OpenQueue implements Queue {
         if (job !== undefined) return job;
       }
       after = items.entries.at(-1)?.keyText;
-      if (!items.more || after === undefined) return items.revision;
+      if (!items.more || after === undefined) return firstRevision;
     }
   }
 
@@ -116,17 +118,11 @@ export class OpenQueue implements Queue {
       // An earlier try may have taken effect.
       failure: [{ transaction: { compare: [{ key, leaseId: lease.id, value }], success: read } }],
     };
-    for (;;) {
-      try {
-        const { succeeded, results } = await kv.txn(claiming, seenThrough);
-        const found = succeeded ? results.slice(1) : (results[0]?.transaction?.results ?? []);
-        const [entry, claim] = found.map((result) => result.entry);
-        if (entry === undefined || claim === undefined) return undefined;
-        return new OpenJob(kv, entry, { key, token: claim.createRevision }, lease);
-      } catch (error) {
-        if (!isUncertain(error) || !lease.isAlive) throw error;
-      }
-    }
+    const { succeeded, results } = await seeThrough(kv, claiming, lease);
+    const found = succeeded ? results.slice(1) : (results[0]?.transaction?.results ?? []);
+    const [entry, claim] = found.map((result) => result.entry);
+    if (entry === undefined || claim === undefined) return undefined;
+    return new OpenJob(kv, entry, { key, token: claim.createRevision }, lease);
   }
 
   /** Without values: a few large ones are more than a transaction may read. */

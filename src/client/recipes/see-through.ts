@@ -1,0 +1,29 @@
+// What a recipe has sent is followed up for as long as it takes, whoever still waits: a key that came into
+// being after its client had given up, or stayed after it had left, would hold up everybody.
+
+import { KvorumError } from '../../base/errors.js';
+import { timeoutMsMax } from '../../wire/limits.js';
+import type { Kvorum } from '../kvorum.js';
+import type { LeaseState } from '../options.js';
+import type { Transaction, TransactionResult } from '../transactions/types.js';
+
+export const seenThrough = { timeoutMs: timeoutMsMax };
+
+/**
+ * Sends the transaction again where even that leaves open what became of it, so it must tell by itself
+ * whether it has taken effect before. Ends with the lease: the keys that it is about go with that.
+ */
+export async function seeThrough(
+  kv: Pick<Kvorum, 'txn'>,
+  transaction: Transaction,
+  lease: LeaseState,
+): Promise<TransactionResult> {
+  for (;;) {
+    try {
+      return await kv.txn(transaction, seenThrough);
+    } catch (error) {
+      const isUncertain = KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED';
+      if (!isUncertain || !lease.isAlive) throw error;
+    }
+  }
+}
