@@ -320,7 +320,8 @@ export class OpenLock implements Lock {
 
   /** Its key is gone. Its lease and its turn last until it is released. */
   lose(cause: KvorumError): void {
-    this.#over(cause);
+    // Looks at the clock first: where the time of its lease is over, that is the reason.
+    if (this.isHeld) this.#over(cause);
   }
 
   #over(cause: unknown): void {
