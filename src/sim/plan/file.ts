@@ -116,7 +116,7 @@ const leaseholderFields: FieldChecks<LeaseholderPlan> = {
   atMs: time,
   ttlMs: numberFrom(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax),
   holdsMs: time,
-  endsBy: oneOf<LeaseholderPlan['endsBy']>({ revoking: 1, forgetting: 1 }),
+  endsBy: oneOf<LeaseholderPlan['endsBy']>({ revoking: 1, forgetting: 1, stalling: 1 }),
 };
 
 const operationFields: FieldChecks<PlannedOperation> = {

@@ -55,6 +55,8 @@ function withLargeValues(
 }
 
 const leasedShare = 0.2;
+/** Of those: pauses and cuts alone seldom strike between a look at a lease and the write that follows. */
+const stallingShare = 0.2;
 
 /** The plan, mostly as it is. */
 export function withLeaseholders(random: Prng, plan: Plan): Plan {
@@ -74,5 +76,7 @@ export function withLeaseholders(random: Prng, plan: Plan): Plan {
       endsBy: random.pick(['revoking', 'revoking', 'forgetting']),
     };
   });
-  return { ...plan, leaseholders };
+  const [first, ...others] = leaseholders;
+  if (first === undefined || !random.chance(stallingShare)) return { ...plan, leaseholders };
+  return { ...plan, leaseholders: [{ ...first, endsBy: 'stalling' }, ...others] };
 }

@@ -130,8 +130,11 @@ export interface LeaseholderPlan {
   readonly ttlMs: number;
   /** Then he lets go, if he still has it. */
   readonly holdsMs: number;
-  /** `forgetting`: his lease ends by itself. */
-  readonly endsBy: 'revoking' | 'forgetting';
+  /**
+   * `forgetting`: his lease ends by itself. `stalling`: the same, since he stands still for three times its
+   * time, between the look at his lease and a write.
+   */
+  readonly endsBy: 'revoking' | 'forgetting' | 'stalling';
 }
 
 export interface Plan {

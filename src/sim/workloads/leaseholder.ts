@@ -115,22 +115,34 @@ export class Leaseholder {
       this.work(this.holding);
       const { holding } = this;
       this.after(this.plan.holdsMs, () => {
-        if (this.holding === holding) this.letGo(this.plan.endsBy === 'revoking');
+        if (this.holding === holding) this.endHolding(holding);
       });
+    });
+  }
+
+  private endHolding({ token }: Holding): void {
+    const { endsBy, ttlMs } = this.plan;
+    this.letGo(endsBy === 'revoking');
+    if (endsBy !== 'stalling') return;
+    this.after(3 * ttlMs, () => {
+      if (!this.isHealed) this.writeUnder(token);
     });
   }
 
   private work(holding: Holding): void {
     if (this.holding !== holding || this.lease?.isAlive !== true) return;
     if (this.isHealed) return this.letGo(false);
-    const { token } = holding;
+    this.writeUnder(holding.token);
+    this.after(writesEveryMs, () => this.work(holding));
+  }
+
+  private writeUnder(token: Revision): void {
     const value = toBytes(`${token}`);
     const guard = { key: leaseKeys.lock, createRevision: token };
     this.write({ operation: { kind: 'put', key: leaseKeys.guarded, value }, guard }, (answer) => {
       if (KvorumError.is(answer, 'GUARD_FAILED')) this.context.count('guard failed');
     });
     this.write({ operation: { kind: 'put', key: leaseKeys.unguarded, value } }, () => undefined);
-    this.after(writesEveryMs, () => this.work(holding));
   }
 
   /** Otherwise his lease ends by itself, some time later. */
