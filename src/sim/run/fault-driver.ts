@@ -99,6 +99,11 @@ export class FaultDriver {
     this.at(plan.safetyMs, () => this.heal());
   }
 
+  /** An operator waits for the answer to a change of the members. */
+  get isAskingForMembers(): boolean {
+    return this.members?.isAsking === true;
+  }
+
   private begin(fault: Fault): void {
     if (this.healed) return;
     this.world.count(`fault: ${fault.kind}`);

@@ -27,12 +27,19 @@ export class MemberFaults {
   private lastToken: string | undefined;
   /** Requests that may still have an effect. */
   private undecided = 0;
+  /** Requests that the operator still waits for. */
+  private awaited = 0;
   /** A leader counts on who is lost for as long as on anybody: what it decides meanwhile may need him. */
   private unnoticedUntilUs = 0;
 
   constructor(world: MemberFaultsWorld) {
     this.world = world;
     this.operator = new Operator(world);
+  }
+
+  /** A change that was asked for is tried again for some time, also beyond the healing. */
+  get isAsking(): boolean {
+    return this.awaited > 0;
   }
 
   /** `machine`: that of the fault. */
@@ -85,9 +92,11 @@ export class MemberFaults {
     const words = [change, nodeId, heir, address].filter((word) => word !== undefined).join(' ');
     log(`the cluster is asked to ${words}`);
     this.undecided++;
+    this.awaited++;
     if (change === 'promote' || change === 'replace') this.world.letVote(heir ?? nodeId);
     this.operator.ask({ change, nodeId, by: heir, address }, requestTimeoutMs, (error) => {
       log(`${words}: ${error?.message ?? 'done'}`);
+      this.awaited--;
       // What was not answered in time may yet be decided, and nobody will tell.
       if (error === undefined || isVerdict(error)) this.undecided--;
       const isKnown = error === undefined && this.undecided === 0 && machine.address === address;

@@ -108,10 +108,16 @@ class Simulation {
       beginMs: plan.safetyMs,
       electionTimeoutMsMax: nodeConfigOf(plan.knobs).raft.electionTimeoutMsMax,
       core: () => this.core,
-      changeToCome: () =>
-        plan.spares === undefined ? undefined : changeToCome(machines, world.checkers.members.newest),
+      changeToCome: () => this.changeToCome(driver),
       mayLead: (machine) => ['sick', undefined].includes(driver.leftWrong.get(machine)),
     });
+  }
+
+  private changeToCome(driver: FaultDriver): string | undefined {
+    const { plan, world } = this;
+    if (plan.spares === undefined) return undefined;
+    if (driver.isAskingForMembers) return 'a change of the members is asked for';
+    return changeToCome(world.machines, world.checkers.members.newest);
   }
 
   /** The machines that must come to rest in the healed phase. */
