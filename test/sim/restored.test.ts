@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { ranked } from '../../src/cli/backups/ranking.js';
-import { type KvorumClient, KvorumError, type Lock } from '../../src/client/index.js';
+import { type KvorumClient, KvorumError, type Lock, type Watch } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { saveFolderOf } from './survivors.js';
 import { torment, trouble } from './torment.js';
@@ -74,9 +74,9 @@ interface Watcher {
   readonly resyncs: string[];
 }
 
-async function watch(kv: KvorumClient, watcher: Watcher): Promise<void> {
+async function watch(changes: Watch, watcher: Watcher): Promise<void> {
   const { entries, resyncs } = watcher;
-  for await (const { kind, isFirst, reason, revision, events } of kv.watch({ prefix: 'data/' })) {
+  for await (const { kind, isFirst, reason, revision, events } of changes) {
     if (kind === 'resync' && isFirst) {
       resyncs.push(`${reason} ${revision > raisedByMin ? 'new' : 'old'}`);
       entries.clear();
@@ -152,11 +152,14 @@ async function story(seed: number): Promise<{ load: Load; watchers: Watcher[] }>
   ];
   const watchers = [1, 2].map((): Watcher => ({ entries: new Map(), resyncs: [] }));
   const readers = watchers.map(() => c.client());
-  const watching = watchers.map((watcher, i) => watch(readers[i] as KvorumClient, watcher));
+  const watches = readers.map((kv) => kv.watch({ prefix: 'data/' }));
+  const watching = watchers.map((watcher, i) => watch(watches[i] as Watch, watcher));
   const operator = c.client({ timeoutMs: 10_000 });
   await ledger.note({ key: 'data/a', value: 'first', calledMs: 0, token: undefined }, async () => {
     return (await operator.put('data/a', 'first')).revision;
   });
+  // One that begins only in the new cluster has nothing to be told.
+  await Promise.all(watches.map(({ started }) => started));
   ledger.restored = await (random.chance(0.5) ? loseAll(c, random, operator) : rescue(c, random));
   await c.advance(random.integer(0, 5_000));
   load.isOver = true;
