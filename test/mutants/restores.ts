@@ -93,7 +93,10 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR7',
     name: 'of a folder only what it knows to be committed is saved',
-    test: story(11),
+    test: {
+      file: 'test/sim/restored.test.ts',
+      name: 'has from its folders a write of which no disk knew that it was committed',
+    },
     edits: [
       {
         file: 'server/backup/apply-log.ts',

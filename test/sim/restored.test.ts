@@ -204,6 +204,17 @@ describe('a cluster that was lost and restored', () => {
     expect(new Set(done.map(({ ledger }) => ledger.restored?.isAll)).size).toBe(2);
   });
 
+  test('has from its folders a write of which no disk knew that it was committed', async () => {
+    await using c = await testCluster({ seed: 1 });
+    const { revision } = await c.client().put('a', 'acknowledged');
+    for (const node of c.nodes) c.kill(node);
+    const saved = [];
+    for (const node of c.nodes) saved.push(await saveFolderOf(c, node));
+    const best = ranked(saved)[0]?.[0]?.header;
+    expect(best?.revision).toBe(revision);
+    expect(best?.commitIndex).toBeLessThan(best?.index ?? 0);
+  });
+
   test('takes back in a live view what was lost, and tells a saved position why', async () => {
     await using c = await testCluster({ seed: 1 });
     const kv = c.client();
