@@ -4,11 +4,11 @@ import type { KillingTest, Mutant } from './mutant.js';
 
 const writer = 'kv/saved/writer.ts';
 const saved = (name: string): KillingTest => ({ file: 'test/kv/saved.test.ts', name });
-/** Of the first of these seeds a backup is restored, of the second one what most of the disks hold. */
-const story = (seed: 4 | 11): KillingTest => ({
+/** In this one a backup is restored. */
+const story: KillingTest = {
   file: 'test/sim/restored.test.ts',
-  name: `has what was saved, once, and everybody hears of it: seed ${seed}`,
-});
+  name: 'has what was saved, once, and everybody hears of it: seed 4',
+};
 
 const again: KillingTest = {
   file: 'test/sim/restored.test.ts',
@@ -81,7 +81,7 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR6',
     name: 'clients are not told which cluster the restored one comes from',
-    test: story(4),
+    test: story,
     edits: [
       {
         file: 'client/engine/connections.ts',
