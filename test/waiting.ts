@@ -41,7 +41,7 @@ export async function until<T>(
     if (performance.now() > giveUpAt) break;
     await aWhile(lookMs);
   }
-  const words = inspect(seen === undefined ? last : seen());
+  const words = inspect(seen === undefined ? last : await seen());
   throw new Error(`waited ${patienceMs / 1_000} s in vain for ${what}; seen last: ${words}`, { cause: last });
 }
 

@@ -133,7 +133,12 @@ test('a node that was not told names the member that has moved, with both addres
   await cluster.startAll();
   const [first, , third] = cluster.seats as [Seat, Seat, Seat];
   const client = await connectTo([first.address]);
-  await client.put('a', '1');
+  const { revision } = await client.put('a', '1');
+  // Two nodes are enough for a put: the third may not have been told yet that there is a cluster.
+  await until(
+    async () => (await client.status()).nodes.find(({ id }) => id === 'n3')?.revision === revision,
+    'n3 to have the put',
+  );
   third.command?.child.kill('SIGTERM');
   await third.command?.result;
   const before = third.address;
