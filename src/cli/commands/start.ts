@@ -5,6 +5,7 @@ import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
 import type { BackupFile } from '../../server/backup/file.js';
 import type { RunningServer, ServerOptions } from '../../server/server.js';
+import { steadyHeapGrowth } from '../../server/space/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/space/open-files.js';
 import { visible } from '../terminal/escapes.js';
 import { exitCodeOf, exitCodes, UsageError } from '../terminal/exit-codes.js';
@@ -100,6 +101,7 @@ export function addStartCommand(program: Command): void {
 async function runStart(flags: StartFlags): Promise<void> {
   // LevelDB makes its files by the process's rules: no other account gets at what a node stores.
   process.umask(0o077);
+  steadyHeapGrowth(process.execArgv);
   const stopRequested = listenForStop();
   const stopping = new AbortController();
   let server: RunningServer | undefined = undefined;
