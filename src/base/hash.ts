@@ -130,14 +130,19 @@ function mixHigh(high: number, word: number): number {
   let k = Math.imul(word, 0xcc9e2d51);
   k = Math.imul((k << 15) | (k >>> 17), 0x1b873593);
   const mixed = high ^ k;
-  return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) | 0;
+  return (timesFive((mixed << 13) | (mixed >>> 19)) + (0xe6546b64 | 0)) | 0;
 }
 
 function mixLow(low: number, word: number): number {
   let m = Math.imul(word, 0x85ebca6b);
   m = Math.imul((m << 16) | (m >>> 16), 0xc2b2ae35);
   const mixed = low ^ m;
-  return (Math.imul((mixed << 11) | (mixed >>> 21), 5) + 0x38495ab5) | 0;
+  return (timesFive((mixed << 11) | (mixed >>> 21)) + 0x38495ab5) | 0;
+}
+
+/** Not by a multiplication, which takes longer, and for which the next word has to wait. */
+function timesFive(word: number): number {
+  return ((word << 2) + word) | 0;
 }
 
 function finish(word: number): number {
