@@ -2,26 +2,36 @@
 // frames that every request has. Byte for byte what the packer makes of the same positions. Must never give
 // out bytes that a later message overwrites.
 
-import { pooledCopy, writeByteString, type ByteString } from '../base/bytes.js';
+import { pooledBytes, pooledCopy, writeByteString, type ByteString } from '../base/bytes.js';
 
 /** The longest header of an array. */
 const headerBytesMax = 5;
 const firstBytes = 65_536;
-/**
- * A buffer that has grown beyond is given up after its message. One for the largest value stays: V8 answers
- * every few megabytes of new buffers with a full collection.
- */
+/** A buffer that has grown beyond is given up after its message. */
 const keptBytesMax = 3 * 1_048_576;
+/** A longer binary is copied once, into its message, and not into the buffer first. */
+const inlineBytesMax = 8_192;
+
+/** A binary that is not in the buffer, and the position there that it stands before. */
+interface External {
+  readonly at: number;
+  readonly value: Uint8Array;
+}
 
 export class MessageWriter {
   private buffer = Buffer.allocUnsafeSlow(firstBytes);
   private start = headerBytesMax;
   private end = headerBytesMax;
+  /** Of frames that are not taken yet, in their order. */
+  private external: External[] = [];
+  private externalBytes = 0;
 
   begin(): void {
     if (this.buffer.length > keptBytesMax) this.buffer = Buffer.allocUnsafeSlow(firstBytes);
     this.start = headerBytesMax;
     this.end = headerBytesMax;
+    if (this.external.length > 0) this.external = [];
+    this.externalBytes = 0;
   }
 
   /** Where the next value goes. */
@@ -31,7 +41,7 @@ export class MessageWriter {
 
   /** What a message of all that was written since the last one takes at most. */
   get bytes(): number {
-    return this.end - this.start + headerBytesMax;
+    return this.end - this.start + this.externalBytes + headerBytesMax;
   }
 
   /** The message of the `count` frames that end at `at`, in its own bytes; what follows is of the next. */
@@ -51,7 +61,7 @@ export class MessageWriter {
       buffer.writeUInt32BE(count, start + 1);
     }
     this.start = at;
-    return pooledCopy(buffer.subarray(start, at));
+    return this.external.length === 0 ? pooledCopy(buffer.subarray(start, at)) : this.joined(start, at);
   }
 
   /** An array of values, which follow. */
@@ -101,20 +111,46 @@ export class MessageWriter {
     }
   }
 
+  /** Its bytes must stay as they are until its message is taken. */
   binary(value: Uint8Array): void {
     this.beginBinary(value.length);
+    if (value.length > inlineBytesMax) {
+      this.external.push({ at: this.end, value });
+      this.externalBytes += value.length;
+      return;
+    }
+    this.room(value.length);
     this.buffer.set(value, this.end);
     this.end += value.length;
   }
 
   byteString(value: ByteString): void {
     this.beginBinary(value.length);
+    this.room(value.length);
     this.end = writeByteString(this.buffer, this.end, value);
   }
 
-  /** The header of so many bytes, and room for them. */
+  /** A part of the buffer with the binaries that stand in it, or at its end. */
+  private joined(start: number, end: number): Uint8Array {
+    const within = this.external.splice(0, this.external.findLastIndex(({ at }) => at <= end) + 1);
+    const withinBytes = within.reduce((bytes, { value }) => bytes + value.length, 0);
+    this.externalBytes -= withinBytes;
+    const message = pooledBytes(end - start + withinBytes);
+    let from = start;
+    let to = 0;
+    for (const { at, value } of within) {
+      to += this.buffer.copy(message, to, from, at);
+      message.set(value, to);
+      to += value.length;
+      from = at;
+    }
+    this.buffer.copy(message, to, from, end);
+    return message;
+  }
+
+  /** The header of so many bytes. */
   private beginBinary(length: number): void {
-    this.room(headerBytesMax + length);
+    this.room(headerBytesMax);
     const { buffer } = this;
     if (length < 0x100) {
       buffer[this.end++] = 0xc4;
