@@ -1,4 +1,4 @@
-// A cache of the newest state of keys that were read or written lately, with small values. It is two arrays
+// A cache of the newest state of keys that were read or written lately, with their values. It is two arrays
 // of bytes and no objects: as objects a key took 220 bytes, several times that until they were collected, and
 // every collection of garbage went over all of them. Must never hold anything but the newest state of a key,
 // and must decide nothing: a state machine that knows no key, as after each start, comes to the same results.
@@ -35,8 +35,10 @@ const bucketWords = 16;
 const bytesPerBucket = 512;
 const none = -1;
 
-/** Larger values are read from the store each time. */
-const valueBytesMax = 4_096;
+/** A larger value is a newcomer of its own, even where its key has a place. */
+const smallValueBytesMax = 4_096;
+/** One that takes more than this part of the cache is read from the store each time. */
+const valueShareMax = 1 / 32;
 /** It takes no more until this much is full: most stores are small. */
 const firstBytesMax = 131_072;
 /**
@@ -45,8 +47,11 @@ const firstBytesMax = 131_072;
  * work, and never one that is still there.
  */
 const newcomersPerPlace = 7;
-/** Records that get another round while room is made for one: when all are in use, it must not take long. */
-const sparedMax = 64;
+/**
+ * Of records that get another round while room is made for one, beside its own length: when all are in use,
+ * it must not take long.
+ */
+const sparedBytesMax = 8_192;
 
 export class KnownKeys {
   private readonly bytesMax: number;
@@ -77,13 +82,23 @@ export class KnownKeys {
 
   /** This is the newest state of the key, as it was read or is written. To be told of every write. */
   set(key: ByteString, head: Head): void {
-    if (this.ring.isFull && this.ring.bytes < this.bytesMax) this.ring = new Ring(this.bytesMax);
+    if (this.ring.isFull) this.grow();
     if (this.ring.find(key) !== none || this.ring.admits()) this.write(key, head, undefined);
   }
 
   /** The value of the newest state, as it was read and compared with its check. */
   keepValue(key: ByteString, head: Head, value: Uint8Array): void {
-    if (value.length <= valueBytesMax && this.ring.find(key) !== none) this.write(key, head, value);
+    if (this.ring.find(key) === none) return;
+    if (value.length > smallValueBytesMax) {
+      if (value.length > this.bytesMax * valueShareMax) return;
+      if (value.length > this.ring.bytes * valueShareMax) this.grow();
+      if (!this.ring.admits()) return;
+    }
+    this.write(key, head, value);
+  }
+
+  private grow(): void {
+    if (this.ring.bytes < this.bytesMax) this.ring = new Ring(this.bytesMax);
   }
 
   private write(key: ByteString, head: Head, value: Uint8Array | undefined): void {
@@ -144,7 +159,9 @@ class Ring {
     const { records, slots } = this;
     const before = this.find(key);
     if (before !== none) {
-      if (wordAt(records, before) >= length) return before;
+      // The room of a large value is not held by a key that is only written from now on.
+      const spareBytes = wordAt(records, before) - length;
+      if (spareBytes >= 0 && spareBytes <= smallValueBytesMax) return before;
       slots[this.lastSlot + 1] = 0;
       this.lastSlot = none;
     }
@@ -191,12 +208,12 @@ class Ring {
 
   /** Room for a record, which is no longer than the ring. */
   private take(length: number): number {
-    let spared = 0;
+    let sparedBytes = 0;
     for (;;) {
       const hasOlder = this.oldest < this.end;
       if (this.next + length <= (hasOlder ? this.oldest : this.records.length)) break;
       if (!hasOlder) this.beginRound();
-      else if (this.passOldest(spared < sparedMax)) spared++;
+      else sparedBytes += this.passOldest(sparedBytes < sparedBytesMax + length);
     }
     this.next += length;
     return this.next - length;
@@ -209,21 +226,21 @@ class Ring {
     this.oldest = 0;
   }
 
-  /** The oldest record is forgotten, or, if that is returned, becomes the newest. */
-  private passOldest(maySpare: boolean): boolean {
+  /** The oldest record is forgotten, or becomes the newest. Returns its length then, else 0. */
+  private passOldest(maySpare: boolean): number {
     const { records, slots, oldest: at } = this;
     const slot = wordAt(records, at + slotAt);
     this.oldest += wordAt(records, at);
-    if (this.recordOf(slot) !== at) return false;
+    if (this.recordOf(slot) !== at) return 0;
     if (!maySpare || records[at + isUsedAt] === 0) {
       slots[slot + 1] = 0;
-      return false;
+      return 0;
     }
     records[at + isUsedAt] = 0;
     records.copyWithin(this.next, at, this.oldest);
     slots[slot + 1] = this.next + 1;
     this.next += this.oldest - at;
-    return true;
+    return this.oldest - at;
   }
 }
 

@@ -138,12 +138,23 @@ export class Layers {
 
   /** What a reader gets of the state that `head` has just told, which is no tombstone. Throws CORRUPT. */
   current(key: ByteString, head: Head): KeyRecord {
-    const { createRevision, modRevision, version, leaseId } = head;
-    const value = this.keys.valueOf(key, head);
-    if (value !== undefined) return { key, value, createRevision, modRevision, version, leaseId };
-    const found = verified(head, this.version(key, modRevision, head.sub));
+    const known = this.knownOf(key, head);
+    if (known !== undefined) return known;
+    const found = verified(head, this.version(key, head.modRevision, head.sub));
     this.keys.keepValue(key, head, found.value);
     return toRecord(found);
+  }
+
+  /** The newest record of a key, if the cache has its value. */
+  known(key: ByteString): KeyRecord | undefined {
+    const head = this.keys.get(key);
+    return head === undefined ? undefined : this.knownOf(key, head);
+  }
+
+  /** A version was fetched, and compared with its check. The key may have been written meanwhile. */
+  fetched({ key, modRevision, value }: Version): void {
+    const head = this.keys.get(key);
+    if (head?.modRevision === modRevision) this.keys.keepValue(key, head, value);
   }
 
   /** A version in history, from memory or the store. Throws CORRUPT if there is none. */
@@ -228,6 +239,12 @@ export class Layers {
       }
     }
     return { covered, candidates: this.mergeCovered(covered, memory, liveAscending, tombstonesAscending) };
+  }
+
+  private knownOf(key: ByteString, head: Head): KeyRecord | undefined {
+    const { createRevision, modRevision, version, leaseId } = head;
+    const value = this.keys.valueOf(key, head);
+    return value === undefined ? undefined : { key, value, createRevision, modRevision, version, leaseId };
   }
 
   private mergeCovered(

@@ -317,6 +317,14 @@ export class StateMachine {
     return readWithin(this.layers, key, revision === 0 ? this.visibleRevision : revision, bytesMax);
   }
 
+  /** As `getAt`, if the cache has the value. `undefined` says nothing: neither of the key, nor of errors. */
+  getKnown(key: ByteString, revision: Revision): KeyRecord | undefined {
+    const at = revision === 0 ? this.visibleRevision : revision;
+    const isReadable = at >= this.compactedRevision && at <= this.visibleRevision;
+    const record = isReadable ? this.layers.known(key) : undefined;
+    return record !== undefined && record.modRevision <= at ? record : undefined;
+  }
+
   /**
    * One page of a range as of the call, or as of `query.revision`. `done` is never called before the return;
    * it gets FUTURE_REVISION, COMPACTED, CORRUPT, an error of the store or of `pace` (and then an empty page).

@@ -78,6 +78,27 @@ test('a large value is left out, and room for nothing holds nothing', () => {
   expect(none.get('key')).toBeUndefined();
 });
 
+test('a large cache has large values, and their room again when they are gone', () => {
+  const known = new KnownKeys(4_000_000);
+  const value = Buffer.alloc(100_000, 'large');
+  const keys = names(30, 'key');
+  for (const key of keys)
+    expect(value.equals(known.valueOf(key, read(known, key, value)) ?? Buffer.of())).toBe(true);
+  // They are only written from now on, and others are read.
+  const others = names(30, 'other');
+  let found = 0;
+  for (let round = 0; round < 100; round++) {
+    found = 0;
+    for (const other of others) {
+      for (const key of keys) known.set(key, known.get(key) ?? head);
+      const state = known.get(other);
+      if (state !== undefined && known.valueOf(other, state) !== undefined) found++;
+      else read(known, other, value);
+    }
+  }
+  expect(found).toBe(30);
+});
+
 test('a write changes what is there, and the value of before is forgotten', () => {
   const known = new KnownKeys(100_000);
   const given = known.valueOf('key', read(known, 'key', Buffer.from('first')));

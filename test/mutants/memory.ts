@@ -5,6 +5,7 @@ import type { Mutant } from './mutant.js';
 const knownKeys = 'kv/known-keys.ts';
 const layer = 'kv/layer.ts';
 const layers = 'kv/layers.ts';
+const heavyReads = 'test/server/heavy-reads.test.ts';
 
 export const memoryMutants: readonly Mutant[] = [
   {
@@ -45,8 +46,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: '      slots[slot + 1] = 0;\n      return false;',
-        replace: '      return false;',
+        find: '      slots[slot + 1] = 0;\n      return 0;',
+        replace: '      return 0;',
       },
     ],
     test: { file: 'test/kv/known-keys.test.ts', name: 'whatever it tells of a key is the newest' },
@@ -68,6 +69,18 @@ export const memoryMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/kv/known-keys.test.ts', name: 'keys of the same hash are told apart' },
+  },
+  {
+    id: 'C7b',
+    name: 'a value that was fetched is kept for its key, though that was written meanwhile',
+    edits: [{ file: layers, find: 'head?.modRevision === modRevision', replace: 'head !== undefined' }],
+    test: { file: heavyReads, name: 'are not kept when their key was written while they were read' },
+  },
+  {
+    id: 'C7c',
+    name: 'a read of the past gets the value that the cache has',
+    edits: [{ file: 'kv/state-machine.ts', find: ' && record.modRevision <= at ?', replace: ' ?' }],
+    test: { file: heavyReads, name: 'come from the cache the next time, at revisions that had them' },
   },
   {
     id: 'C8',

@@ -3,13 +3,15 @@
 
 import { describe, expect, test } from 'vitest';
 import type { ClientCommand, Command } from '../../src/kv/commands.js';
-import type { CountRequest, GetRequest } from '../../src/wire/clients/requests.js';
+import type { ErrorAnswer } from '../../src/wire/clients/answers.js';
+import type { CountRequest, GetRequest, LeasesRequest } from '../../src/wire/clients/requests.js';
 import { command, ifRevision, put } from '../kv/helpers.js';
 import { FakeCaller } from './clients-world.js';
 import { HeavyWorld } from './heavy-world.js';
 
 const mebibyte = 1_048_576;
 const serializable = { consistency: { kind: 'serializable' }, minRevision: 0 } as const;
+const allLeases = { kind: 'leases', after: 0, limit: 1 } as const;
 
 function get(requestId: number, key: string, revision = 0): GetRequest {
   return { kind: 'get', requestId, timeoutMs: 1_000, ...serializable, revision, key };
@@ -113,6 +115,62 @@ describe('reads of large values', () => {
     world.reads.drained();
     world.turns(5);
     expect(slow.answers.length).toBeGreaterThan(0);
+  });
+
+  const cacheBytesMax = 48 * mebibyte;
+
+  /** The length of the value, or the code of the error. */
+  function lengthOf(world: HeavyWorld, revision = 0): number | string | undefined {
+    const caller = new FakeCaller();
+    world.requests.receive(caller, get(1, 'big', revision));
+    world.turns(10);
+    const [answer] = caller.answers;
+    return answer?.kind === 'got' ? answer.record?.value.length : (answer as ErrorAnswer).code;
+  }
+
+  test('come from the cache the next time, at revisions that had them', () => {
+    const world = new HeavyWorld(cacheBytesMax);
+    world.apply(bigPut(1, 'big', 100_000));
+    world.apply(bigPut(2, 'big', mebibyte));
+    expect([lengthOf(world), lengthOf(world), lengthOf(world, 2)]).toEqual([mebibyte, mebibyte, mebibyte]);
+    expect(world.store.bytesRead).toBeLessThan(2 * mebibyte);
+    expect([lengthOf(world, 1), lengthOf(world, 3)]).toEqual([100_000, 'FUTURE_REVISION']);
+    world.apply(bigPut(3, 'big', 200_000));
+    expect([lengthOf(world), lengthOf(world, 2), lengthOf(world)]).toEqual([200_000, mebibyte, 200_000]);
+  });
+
+  test('are not kept when their key was written while they were read', () => {
+    for (let turns = 1; turns < 6; turns++) {
+      const world = new HeavyWorld(cacheBytesMax);
+      world.apply(bigPut(1, 'big', mebibyte));
+      world.requests.receive(new FakeCaller(), get(1, 'big'));
+      for (let turn = 0; turn < turns; turn++) {
+        world.store.drain();
+        world.time.run(0);
+      }
+      world.apply(command({ kind: 'put', key: 'big', value: Buffer.alloc(100_000, 1) }, 2));
+      world.turns(10);
+      expect(world.machine.get('big')?.value.every((byte) => byte === 1)).toBe(true);
+    }
+  });
+
+  test.each([
+    ['that the cache has', (id: number) => get(id, 'big')],
+    ['and of all leases', (id: number): LeasesRequest => ({ ...get(id, ''), ...allLeases })],
+  ])('%s do not go on once their connection is full', (_name, requestOf) => {
+    const world = new HeavyWorld(cacheBytesMax);
+    world.apply(bigPut(1, 'big', mebibyte));
+    lengthOf(world);
+    const caller = new FakeCaller();
+    // As a connection does, it knows of answers only when their turn is over.
+    const answer = caller.answer.bind(caller);
+    caller.answer = (frame) => {
+      answer(frame);
+      world.time.timers.defer(() => (caller.roomBytes = 0));
+    };
+    for (let id = 1; id <= 100; id++) world.requests.receive(caller, requestOf(id));
+    world.turns(10);
+    expect(caller.answers.length).toBe(4);
   });
 });
 

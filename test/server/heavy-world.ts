@@ -40,7 +40,7 @@ export class CountingStore extends FakeStore {
 export class HeavyWorld {
   readonly time = new VirtualTime();
   readonly store = new CountingStore();
-  readonly machine: StateMachine = openMachine(this.store);
+  readonly machine: StateMachine;
   readonly reads: Reads;
   readonly requests: Requests;
   readonly statuses: Statuses;
@@ -49,7 +49,8 @@ export class HeavyWorld {
   private isWoken = false;
   private index = 0;
 
-  constructor() {
+  constructor(cacheBytesMax?: number) {
+    this.machine = openMachine(this.store, cacheBytesMax);
     const wake = (): void => void (this.isWoken = true);
     this.reads = new Reads({
       stateMachine: this.machine,

@@ -106,7 +106,19 @@ class Scan {
       this.source.store.fetchMany([], (error) => this.finish(error ?? refusal));
       return;
     }
-    this.fetchSlice();
+    if (isOneKey(this.left)) this.pause(() => this.lookUp());
+    else this.fetchSlice();
+  }
+
+  /** As a point read does: the key's state is mostly in memory, and an iterator costs more than it. */
+  private lookUp(): void {
+    const { layers } = this.source;
+    const key = this.left.start;
+    const version = layers.versionInMemory(key);
+    const head = version ?? layers.head(key);
+    this.candidates = head === undefined ? [] : [{ key, head, version }];
+    this.left = nothing;
+    this.resolveBatch();
   }
 
   private fetchSlice(): void {
@@ -256,6 +268,8 @@ class Scan {
   private accept(step: Step, version: Version): void {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
     this.take(step, isCurrent ? verified(step.head, version) : version);
+    // Not of ranges: one pass over many keys would push out all that is in use.
+    if (isCurrent && isOneKey(this.plan.span)) this.source.layers.fetched(version);
   }
 
   /** Reads what must be told of the batch's records, as much as may be read at once, and tells it. */
@@ -317,12 +331,13 @@ class Scan {
     else this.finish(refusal);
   }
 
-  /** A damaged record fails this read; anything else is a bug, or the caller's, and not to be caught here. */
+  /** A damaged store fails this read; anything else is a bug, or the caller's, and not to be caught here. */
   private contained(work: () => void): void {
     try {
       work();
     } catch (error) {
-      if (this.finished || !KvorumError.is(error, 'CORRUPT')) throw error;
+      const isOfStore = KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'DISK');
+      if (this.finished || !isOfStore) throw error;
       this.finish(error);
     }
   }
@@ -349,4 +364,8 @@ const nothing: KeySpan = { start: '', end: '' };
 
 function isEmpty(span: KeySpan): boolean {
   return span.end !== undefined && span.start >= span.end;
+}
+
+function isOneKey({ start, end }: KeySpan): boolean {
+  return end === `${start}\x00`;
 }

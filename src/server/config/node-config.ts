@@ -123,7 +123,7 @@ const storeSettings = {
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'of keys in use, and their small values, kept in memory',
+    words: 'of keys in use, and their values, kept in memory',
   },
 } as const satisfies Settings;
 

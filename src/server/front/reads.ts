@@ -11,7 +11,6 @@ import type { KeyRecord, Revision } from '../../kv/commands.js';
 import type { Heavy, StateMachine } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
-import { wireLimits } from '../../wire/limits.js';
 import type {
   GetRequest,
   LeaseKeysRequest,
@@ -21,6 +20,7 @@ import type {
 } from '../../wire/clients/requests.js';
 import { errorAnswer, isDamage, type AnswerFrame, type Caller, type Principal } from './caller.js';
 import { HeavyReads } from './heavy-reads.js';
+import { heavyReadOf, type LaterRead } from './later-read.js';
 import { leaseKeysAnswer, leasesAnswer } from './lease-answers.js';
 import { answerScan, type ScanAnswer, type ScanRequest } from './scans.js';
 import { TransactionAnswers } from './transaction-answers.js';
@@ -54,27 +54,6 @@ interface Behind {
   readonly readIndex: LogIndex;
   readonly round: Round;
 }
-
-/** A read of one key on behalf of any request. */
-export interface LaterRead {
-  readonly caller: Caller;
-  readonly requestId: number;
-  readonly deadlineMs: Millis;
-  readonly key: ByteString;
-  /** 0: now. */
-  readonly revision: Revision;
-  /** Called once: with the record at the revision that was read, or with why there is none. */
-  give(error: Error | undefined, revision: Revision, record: KeyRecord | undefined): void;
-}
-
-/** A range that is one key. */
-const onePage = {
-  limit: 1,
-  reverse: false,
-  keysOnly: false,
-  pageRecordsMax: 1,
-  pageBytesMax: wireLimits.pageBytesMax,
-} as const;
 
 export interface ReadsOptions {
   readonly stateMachine: StateMachine;
@@ -416,11 +395,14 @@ export class Reads {
       caller,
       requestId: frame.requestId,
       deadlineMs,
-      begin: (_pace, ended) => {
-        const { stateMachine } = this.options;
-        if (!this.halted) this.finishOrWait(read, () => answerOf(stateMachine, caller.principal));
-        ended();
-      },
+      begin: (pace, ended) =>
+        pace((error) => {
+          const { stateMachine } = this.options;
+          if (this.halted) return ended();
+          if (error !== undefined) this.finish(read, refused(frame, error));
+          else this.finishOrWait(read, () => answerOf(stateMachine, caller.principal));
+          ended();
+        }, 0),
       refuse: (error) => this.finish(read, refused(frame, error)),
     });
   }
@@ -459,23 +441,7 @@ export class Reads {
 
   /** One key at a revision, for which `readNow` had no room, to whoever it is for. */
   readLater(asked: LaterRead): void {
-    this.heavyReads.add({
-      caller: asked.caller,
-      requestId: asked.requestId,
-      deadlineMs: asked.deadlineMs,
-      begin: (pace, ended) => {
-        const query = { ...onePage, start: asked.key, end: `${asked.key}\x00`, revision: asked.revision };
-        this.options.stateMachine.range(
-          query,
-          (error, page) => {
-            if (!this.halted) asked.give(error, page.revision, page.records[0]);
-            ended();
-          },
-          pace,
-        );
-      },
-      refuse: (error) => asked.give(error, 0, undefined),
-    });
+    this.heavyReads.add(heavyReadOf(asked, this.options.stateMachine, () => this.halted));
   }
 
   private executeGet(read: Read, frame: GetRequest): void {

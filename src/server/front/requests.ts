@@ -30,7 +30,8 @@ import { errorAnswer, isDamage, type AnswerFrame, type Caller } from './caller.j
 import type { RequestFrame } from './clients.js';
 import type { PendingWrite, Proposals } from './proposals.js';
 import { unsupported } from './level-check.js';
-import type { LaterRead, Reads } from './reads.js';
+import type { LaterRead } from './later-read.js';
+import type { Reads } from './reads.js';
 import type { SessionOpenings } from './session-openings.js';
 import type { Statuses } from './statuses.js';
 
