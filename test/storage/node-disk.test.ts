@@ -1,19 +1,25 @@
 // The real disk: files in a temporary folder, and a log on them. And the identity of a data folder.
 
 import { crc32 } from 'node:zlib';
+import { execFileSync } from 'node:child_process';
 import {
+  closeSync,
   mkdtempSync,
+  open,
+  openSync,
   readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
   statSync,
+  truncateSync,
   write,
   writeFileSync,
   writeSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
@@ -48,6 +54,12 @@ const shortCalls = {
 
 let root: string;
 let disk: NodeDisk;
+
+/** What this process has open in the folder. */
+function openPaths(): string[] {
+  const paths = readdirSync('/proc/self/fd').map((name) => linkOf(`/proc/self/fd/${name}`));
+  return paths.filter((path) => path.startsWith(root));
+}
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'kvorum-disk-'));
   disk = new NodeDisk(root);
@@ -152,8 +164,7 @@ describe('NodeDisk', () => {
       'written undefined',
     ]);
     expect(readFileSync(join(root, 'file')).equals(large)).toBe(true);
-    const open = readdirSync('/proc/self/fd').map((name) => linkOf(`/proc/self/fd/${name}`));
-    expect(open.filter((path) => path.startsWith(root))).toEqual([]);
+    expect(openPaths()).toEqual([]);
     expect(errorOf(() => disk.openSync('file', { create: false })).message).toContain('the disk is closed');
     expect(errorOf(() => file.writeSync(0, large)).message).toContain('the disk is closed');
     expect(errorOf(() => file.readSync(0, 1)).message).toContain('the disk is closed');
@@ -173,6 +184,26 @@ describe('NodeDisk', () => {
     disk.removeSync('wal/b');
     expect(disk.listSync('wal')).toEqual([]);
     expect(await promised<number>((done) => disk.freeBytes(done))).toBeGreaterThan(0);
+  });
+
+  it('removes large files at once, and frees the space of some of them outside of the loop', async () => {
+    const names = ['a', 'b', 'c', 'd', 'e', 'f'];
+    for (const name of names) {
+      writeFileSync(join(root, name), '');
+      truncateSync(join(root, name), 8 * 1_048_576);
+    }
+    // While all threads are busy, nothing is closed.
+    const gate = join(root, 'gate');
+    execFileSync('mkfifo', [gate]);
+    const length = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4);
+    const threads = Array.from({ length }, () => promisify(open)(gate, 'r'));
+    for (const name of names) disk.removeSync(name);
+    const [listed, heldCount] = [disk.listSync('.'), openPaths().length];
+    const opener = openSync(gate, 'r+');
+    for (const descriptor of [...(await Promise.all(threads)), opener]) closeSync(descriptor);
+    expect([listed, heldCount]).toEqual([['gate'], 4]);
+    await disk.closeAll();
+    expect(openPaths()).toEqual([]);
   });
 
   it('names path, offset and errno of what failed', async () => {

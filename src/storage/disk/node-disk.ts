@@ -16,6 +16,12 @@ import { attempt, diskError, FolderUses, NodeFile, type WriteCalls } from './nod
 const zeroPieceBytes = 65_536;
 /** They are synced after so many, so that one sync never has to wait for very much. */
 const zeroSyncBytes = 16 * zeroPieceBytes;
+/**
+ * The system frees a file's space in the call that lets go of it last: 20 to 50 ms for a segment of the log.
+ * So a file of this size is held open while its name is removed, and closed outside of the loop.
+ */
+const freedLaterBytesMin = 8 * 1_048_576;
+const freedLaterMax = 4;
 
 /** A `Disk` whose paths are relative to `root`, a folder that exists. */
 export class NodeDisk implements Disk {
@@ -23,6 +29,7 @@ export class NodeDisk implements Disk {
   private readonly calls: WriteCalls;
   private readonly descriptors: Descriptors;
   private readonly uses = new FolderUses();
+  private freedLaterCount = 0;
 
   /** `calls`: the system's own, unless a test wants short writes. `descriptors` are closed with the disk. */
   constructor(root: string, calls: WriteCalls = fs, descriptors: Descriptors = new Descriptors()) {
@@ -101,7 +108,17 @@ export class NodeDisk implements Disk {
   }
 
   removeSync(path: string): void {
-    attempt('remove', path, undefined, () => fs.unlinkSync(this.full(path)));
+    const held = this.holdLarge(path);
+    try {
+      attempt('remove', path, undefined, () => fs.unlinkSync(this.full(path)));
+    } finally {
+      // Nothing was written through it: whether it closes well says nothing.
+      if (held !== undefined)
+        fs.close(
+          held,
+          this.uses.begin(() => void this.freedLaterCount--),
+        );
+    }
   }
 
   syncDirectorySync(directory: string): void {
@@ -137,6 +154,19 @@ export class NodeDisk implements Disk {
   closeAll(): Promise<void> {
     this.descriptors.close();
     return this.uses.end();
+  }
+
+  /** A descriptor of the file, if it is large and one can be had. It can be removed without, too. */
+  private holdLarge(path: string): number | undefined {
+    if (this.freedLaterCount >= freedLaterMax) return undefined;
+    try {
+      if (fs.statSync(this.full(path)).size < freedLaterBytesMin) return undefined;
+      const descriptor = fs.openSync(this.full(path), 'r');
+      this.freedLaterCount++;
+      return descriptor;
+    } catch {
+      return undefined;
+    }
   }
 
   private create(path: string, done: (error: Error | undefined, descriptor: number) => void): void {
