@@ -103,7 +103,8 @@ export interface Disk {
   listSync(directory: string): string[];
   makeDirectorySync(directory: string): void;
   renameSync(from: string, to: string): void;
-  removeSync(path: string): void;
+  /** `mayFreeLater`: the name is gone at once, but the file's space need not be free at the return. */
+  removeSync(path: string, options?: { mayFreeLater: boolean }): void;
   /** Makes created, renamed and removed names in a folder durable (fsync of the folder). */
   syncDirectorySync(directory: string): void;
   syncDirectory(directory: string, done: Done): void;

@@ -75,7 +75,7 @@ export function containDisk(disk: Disk, contain: Contain): Disk {
     listSync: (directory) => disk.listSync(directory),
     makeDirectorySync: (directory) => disk.makeDirectorySync(directory),
     renameSync: (from, to) => disk.renameSync(from, to),
-    removeSync: (path) => disk.removeSync(path),
+    removeSync: (path, options) => disk.removeSync(path, options),
     syncDirectorySync: (directory) => disk.syncDirectorySync(directory),
     syncDirectory: (directory, done) => disk.syncDirectory(directory, contained(contain, done)),
     freeBytes: (done) => disk.freeBytes(contained(contain, done)),

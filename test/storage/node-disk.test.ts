@@ -12,13 +12,12 @@ import {
   readlinkSync,
   rmSync,
   statSync,
-  truncateSync,
   write,
   writeFileSync,
   writeSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { DiskFile } from '../../src/base/env.js';
@@ -186,22 +185,19 @@ describe('NodeDisk', () => {
     expect(await promised<number>((done) => disk.freeBytes(done))).toBeGreaterThan(0);
   });
 
-  it('removes large files at once, and frees the space of some of them outside of the loop', async () => {
-    const names = ['a', 'b', 'c', 'd', 'e', 'f'];
-    for (const name of names) {
-      writeFileSync(join(root, name), '');
-      truncateSync(join(root, name), 8 * 1_048_576);
-    }
+  it('removes files at once, and frees the space of some of them outside of the loop', async () => {
+    const names = ['urgent', 'a', 'b', 'c'];
+    for (const name of names) writeFileSync(join(root, name), name);
     // While all threads are busy, nothing is closed.
     const gate = join(root, 'gate');
     execFileSync('mkfifo', [gate]);
     const length = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4);
     const threads = Array.from({ length }, () => promisify(open)(gate, 'r'));
-    for (const name of names) disk.removeSync(name);
-    const [listed, heldCount] = [disk.listSync('.'), openPaths().length];
+    for (const name of names) disk.removeSync(name, { mayFreeLater: name !== 'urgent' });
+    const [listed, held] = [disk.listSync('.'), openPaths().map((path) => basename(path))];
     const opener = openSync(gate, 'r+');
     for (const descriptor of [...(await Promise.all(threads)), opener]) closeSync(descriptor);
-    expect([listed, heldCount]).toEqual([['gate'], 4]);
+    expect([listed, held.sort()]).toEqual([['gate'], ['a (deleted)', 'b (deleted)']]);
     await disk.closeAll();
     expect(openPaths()).toEqual([]);
   });

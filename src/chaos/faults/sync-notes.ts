@@ -59,8 +59,8 @@ export function withSyncNotes(disk: Disk, folder: string): Disk {
       disk.renameSync(from, to);
       if (existsSync(notePath(from))) renameSync(notePath(from), notePath(to));
     },
-    removeSync: (path) => {
-      disk.removeSync(path);
+    removeSync: (path, options) => {
+      disk.removeSync(path, options);
       rmSync(notePath(path), { force: true });
     },
     syncDirectorySync: (directory) => disk.syncDirectorySync(directory),

@@ -32,7 +32,7 @@ const processDescriptors = 32;
 const logDescriptors = 8;
 /** Two stores, each with two logs, MANIFEST, LOCK, LOG and a new table open beside others, and the lock. */
 const storeDescriptors = 2 * 8 + 4;
-/** The node's address, and what lives shortly: notes, folders that are listed, the resolver of names. */
+/** The node's address, and what lives shortly: notes, listed folders, removed segments, the resolver. */
 const otherDescriptors = 7;
 /** Links of one member: each way one, and one that replaces it. */
 const linksPerMember = 4;

@@ -18,10 +18,10 @@ const zeroPieceBytes = 65_536;
 const zeroSyncBytes = 16 * zeroPieceBytes;
 /**
  * The system frees a file's space in the call that lets go of it last: 20 to 50 ms for a segment of the log.
- * So a file of this size is held open while its name is removed, and closed outside of the loop.
+ * So many files at once are held open while their names are removed, and closed outside of the loop: half of
+ * the threads that the log's syncs need too.
  */
-const freedLaterBytesMin = 8 * 1_048_576;
-const freedLaterMax = 4;
+const freedLaterMax = 2;
 
 /** A `Disk` whose paths are relative to `root`, a folder that exists. */
 export class NodeDisk implements Disk {
@@ -107,17 +107,12 @@ export class NodeDisk implements Disk {
     attempt('rename', from, undefined, () => fs.renameSync(this.full(from), this.full(to)));
   }
 
-  removeSync(path: string): void {
-    const held = this.holdLarge(path);
+  removeSync(path: string, options?: { mayFreeLater: boolean }): void {
+    const held = options?.mayFreeLater === true ? this.hold(path) : undefined;
     try {
       attempt('remove', path, undefined, () => fs.unlinkSync(this.full(path)));
     } finally {
-      // Nothing was written through it: whether it closes well says nothing.
-      if (held !== undefined)
-        fs.close(
-          held,
-          this.uses.begin(() => void this.freedLaterCount--),
-        );
+      if (held !== undefined) this.letGo(held);
     }
   }
 
@@ -156,17 +151,21 @@ export class NodeDisk implements Disk {
     return this.uses.end();
   }
 
-  /** A descriptor of the file, if it is large and one can be had. It can be removed without, too. */
-  private holdLarge(path: string): number | undefined {
+  /** A descriptor of the file, if one can be had. It can be removed without, too. */
+  private hold(path: string): number | undefined {
     if (this.freedLaterCount >= freedLaterMax) return undefined;
     try {
-      if (fs.statSync(this.full(path)).size < freedLaterBytesMin) return undefined;
-      const descriptor = fs.openSync(this.full(path), 'r');
-      this.freedLaterCount++;
-      return descriptor;
+      return fs.openSync(this.full(path), 'r');
     } catch {
       return undefined;
     }
+  }
+
+  /** Nothing was written through it: whether it closes well says nothing. */
+  private letGo(descriptor: number): void {
+    this.freedLaterCount++;
+    const closed = this.uses.begin(() => void this.freedLaterCount--);
+    fs.close(descriptor, closed);
   }
 
   private create(path: string, done: (error: Error | undefined, descriptor: number) => void): void {

@@ -79,7 +79,7 @@ export class SealedSegments {
       this.dropUpTo(this.baseIndex);
     };
     try {
-      this.disk.removeSync(oldest.path);
+      this.disk.removeSync(oldest.path, { mayFreeLater: true });
       this.disk.syncDirectory(this.directory, removed);
     } catch (error) {
       removed(error as Error);
