@@ -35,11 +35,11 @@ const bucketWords = 16;
 const bytesPerBucket = 512;
 const none = -1;
 
-/** A larger value is a newcomer of its own, even where its key has a place. */
-const smallValueBytesMax = 4_096;
+/** What a key that has a place may take without asking, for its value or unused. More is for newcomers. */
+const allowanceBytes = 4_096;
 /** One that takes more than this part of the cache is read from the store each time. */
 const valueShareMax = 1 / 32;
-/** It takes no more until this much is full: most stores are small. */
+/** It takes no more until this much is full, or too little for a value: most stores are small. */
 const firstBytesMax = 131_072;
 /**
  * Where there is no room, every seventh newcomer gets a place. Of more keys than there is room for, asked
@@ -48,8 +48,8 @@ const firstBytesMax = 131_072;
  */
 const newcomersPerPlace = 7;
 /**
- * Of records that get another round while room is made for one, beside its own length: when all are in use,
- * it must not take long.
+ * While room is made for a record, those in use get another round: as many bytes of them as it is long, and
+ * so many more. When all are in use, it must not take long.
  */
 const sparedBytesMax = 8_192;
 
@@ -88,8 +88,9 @@ export class KnownKeys {
 
   /** The value of the newest state, as it was read and compared with its check. */
   keepValue(key: ByteString, head: Head, value: Uint8Array): void {
-    if (this.ring.find(key) === none) return;
-    if (value.length > smallValueBytesMax) {
+    const at = this.ring.find(key);
+    if (at === none || this.ring.records[at + hasValueAt] === 1) return;
+    if (value.length > allowanceBytes) {
       if (value.length > this.bytesMax * valueShareMax) return;
       if (value.length > this.ring.bytes * valueShareMax) this.grow();
       if (!this.ring.admits()) return;
@@ -161,7 +162,7 @@ class Ring {
     if (before !== none) {
       // The room of a large value is not held by a key that is only written from now on.
       const spareBytes = wordAt(records, before) - length;
-      if (spareBytes >= 0 && spareBytes <= smallValueBytesMax) return before;
+      if (spareBytes >= 0 && spareBytes <= allowanceBytes) return before;
       slots[this.lastSlot + 1] = 0;
       this.lastSlot = none;
     }

@@ -152,9 +152,9 @@ export class Layers {
   }
 
   /** A version was fetched, and compared with its check. The key may have been written meanwhile. */
-  fetched({ key, modRevision, value }: Version): void {
+  keepFetched({ key, modRevision, sub, value }: Version): void {
     const head = this.keys.get(key);
-    if (head?.modRevision === modRevision) this.keys.keepValue(key, head, value);
+    if (head?.modRevision === modRevision && head.sub === sub) this.keys.keepValue(key, head, value);
   }
 
   /** A version in history, from memory or the store. Throws CORRUPT if there is none. */

@@ -310,7 +310,7 @@ export class StateMachine {
 
   /**
    * As `getAt`, if it reads at most so many bytes of values and steps back only little; else `heavy`: then
-   * `range` reads the one key.
+   * `getKnown` may have it, or else `range` reads the one key.
    */
   getWithin(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | Heavy {
     this.expectReadable(revision);

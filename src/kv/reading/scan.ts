@@ -269,7 +269,7 @@ class Scan {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
     this.take(step, isCurrent ? verified(step.head, version) : version);
     // Not of ranges: one pass over many keys would push out all that is in use.
-    if (isCurrent && isOneKey(this.plan.span)) this.source.layers.fetched(version);
+    if (isCurrent && isOneKey(this.plan.span)) this.source.layers.keepFetched(version);
   }
 
   /** Reads what must be told of the batch's records, as much as may be read at once, and tells it. */
