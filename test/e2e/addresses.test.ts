@@ -149,7 +149,7 @@ test('a node that was not told names the member that has moved, with both addres
   const troubleOf = async (): Promise<string> =>
     (await client.status()).nodes.find(({ id }) => id === 'n1')?.trouble ?? '';
   await until(async () => (await troubleOf()).includes(words), words, troubleOf);
-  expect(first.command?.stderr()).toContain('"event":"memberElsewhere"');
+  await until(() => first.command?.stderr().includes('"event":"memberElsewhere"'), 'its line in the log');
   await cluster.reload(first);
   await until(async () => !(await troubleOf()).includes('n3'), 'n3 is reached', troubleOf);
 });

@@ -9,6 +9,7 @@ import {
   endAll,
   pressCtrlC,
   runCommand,
+  runUntilHeard,
   startCluster,
   startCommand,
   temporaryFolder,
@@ -141,7 +142,8 @@ describe('kvorum backup save', () => {
     const cwd = temporaryFolder();
     const missing = await kvorum(['backup', 'save', 'none/all.backup'], { cwd });
     expect([missing.code, missing.stderr]).toEqual([2, expect.stringContaining('none/all.backup') as string]);
-    const stranger = await kvorum(['backup', 'save', '--from', 'n9', '--timeout', '500ms'], { cwd });
+    const fromNobody = ['backup', 'save', '--from', 'n9', '--timeout', '500ms'];
+    const stranger = await runUntilHeard(fromNobody, { cwd, environment: shared.environment });
     expect([stranger.code, stranger.stderr]).toEqual([6, expect.stringContaining('n1, n2, n3') as string]);
     expect((await kvorum(['backup', 'save', '--rate-limit', '5'], { cwd })).code).toBe(2);
     expect(readdirSync(cwd)).toEqual([]);

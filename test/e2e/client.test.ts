@@ -48,7 +48,9 @@ async function outputOf(program: string): Promise<string[]> {
     stderr,
     code: exitCode,
   } = await startProgram(process.execPath, words, { cwd: root }).result;
-  expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: '' });
+  // What the listeners of docs/client.md are there to print, whenever a node answers late.
+  const listened = /^(n\d at \S+ answers|n\d is lost: .*|writes (wait|go to n\d))\n/gm;
+  expect({ exitCode, stderr: stderr.replace(listened, '') }).toEqual({ exitCode: 0, stderr: '' });
   return stdout.trim().split('\n');
 }
 

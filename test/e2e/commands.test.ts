@@ -13,6 +13,7 @@ import {
   onEnd,
   runCommand,
   runUntil,
+  runUntilHeard,
   startCluster,
   startCommand,
   startProgram,
@@ -60,7 +61,7 @@ describe('a cluster with TLS', () => {
     expect(await kvorum(['get', 'k', ...flags, ...files])).toMatchObject({ code: 0, stdout: 'v' });
     const other = issued(authority, 'user/orders', { cluster: 'wares' });
     const strange = { KVORUM_CERT: other.cert, KVORUM_CERT_KEY: other.key };
-    const refused = await kvorum(['get', 'k', ...flags, '--timeout', '3s'], { environment: strange });
+    const refused = await runUntilHeard(['get', 'k', ...flags, '--timeout', '3s'], { environment: strange });
     expect(refused).toMatchObject({ code: 5, stdout: '' });
     expect(refused.stderr).toContain('it is of the cluster shop, and this is wares');
   });
@@ -340,14 +341,15 @@ describe('status', () => {
 
 describe('upgrade', () => {
   test('has nothing to do where every node knows no more, and shows the levels', async () => {
-    const { stdout, code } = await kvorum(['upgrade']);
+    const { environment } = shared;
+    const { stdout, code } = await runUntil(['upgrade'], { environment });
     expect(code).toBe(0);
     expect(stdout).toMatch(/knows up to/);
     const { max } = formatLevels;
     expect(stdout).toContain(
       `the cluster is at format level ${max}, the highest that all of its nodes know\n`,
     );
-    const json = await kvorum(['upgrade', '--json']);
+    const json = await runUntil(['upgrade', '--json'], { environment });
     expect(JSON.parse(json.stdout)).toEqual({ formatLevel: max, raised: false });
   });
 });
@@ -394,7 +396,7 @@ describe('errors with --json', () => {
     onEnd(() => server.stop());
     server.isMute = true;
     const where = ['--endpoints', server.endpoint, '--timeout', '4s'];
-    const { code, stderr } = await kvorum(['put', 'a', 'b', '--json', ...where]);
+    const { code, stderr } = await runUntilHeard(['put', 'a', 'b', '--json', ...where]);
     expect(code, stderr).toBe(6);
     expect(JSON.parse(stderr)).toMatchObject({
       error: { code: 'TIMEOUT', outcome: 'unknown', retryable: false, exitCode: 6 },

@@ -65,7 +65,9 @@ test.each([40, 60, loadingFilesMin - 1])('a limit of %i is refused in words', as
 test('a storm of clients beyond a low limit is refused, and harms nobody', async () => {
   const { node, port } = await startWithin(loadingFilesMin);
   await untilSays(node, /listens on/);
-  const said = /at most (\d+) clients at once: of 128 files/.exec(node.stderr());
+  const planned = /at most (\d+) clients at once: of 128 files/;
+  await untilSays(node, planned);
+  const said = planned.exec(node.stderr());
   const clientsMax = Number(said?.[1]);
   expect(clientsMax).toBeGreaterThan(8);
   const client = await connectTo([`127.0.0.1:${port}`]);

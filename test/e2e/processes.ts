@@ -44,6 +44,9 @@ export interface TestCluster {
   readonly environment: Readonly<Record<string, string>>;
 }
 
+/** Settings for a test that needs one leader throughout, however long a busy machine holds it up. */
+export const steadyLeader = { raft: { electionTimeoutMsMin: 20_000, electionTimeoutMsMax: 30_000 } };
+
 /** A cluster of three that serves. */
 export async function startCluster(config: Record<string, unknown> = {}): Promise<TestCluster> {
   const cluster = new LocalCluster({
@@ -196,6 +199,21 @@ export function runUntil(
     return last.code === 0 && isWhole(last) ? last : undefined;
   };
   return until(look, `kvorum ${parts.join(' ')}`, () => last);
+}
+
+/**
+ * Runs a command that is to fail at its short time limit, again as long as that was over before a node had
+ * answered at all: on a busy machine it says that, and not what it would have heard.
+ */
+export function runUntilHeard(
+  parts: readonly string[],
+  options: CommandOptions = {},
+): Promise<CommandResult> {
+  const look = async (): Promise<CommandResult | undefined> => {
+    const result = await runCommand(parts, options);
+    return result.stderr.includes('no answer yet') ? undefined : result;
+  };
+  return until(look, `an answer to kvorum ${parts.join(' ')}`);
 }
 
 /**

@@ -14,6 +14,7 @@ import {
   runCommand,
   startCluster,
   startCommand,
+  steadyLeader,
   temporaryFolder,
 } from './processes.js';
 
@@ -29,7 +30,7 @@ function hashesOf(folder: string): string[] {
 }
 
 test('the folders of a cluster that is gone are saved whole, unchanged, and ranked', async () => {
-  const { cluster, client } = await startCluster();
+  const { cluster, client } = await startCluster(steadyLeader);
   const cwd = temporaryFolder();
   const running = await runCommand(['backup', 'save', '--data-dir', cluster.nodes[0]?.dataDirectory ?? ''], {
     cwd,
@@ -55,8 +56,12 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   // What the leader appends from now on, nobody else gets.
   const followers = cluster.nodes.map(({ id }) => id).filter((id) => id !== leader);
   for (const id of followers) cluster.signal(id, 'SIGSTOP');
+  const logBytes = async (): Promise<number | undefined> =>
+    (await client.status({ timeoutMs: 500 })).nodes.find(({ id }) => id === leader)?.logBytes;
+  const stoppedAtBytes = await until(logBytes, "the length of the leader's log");
   // All that the others write may be on its way to the followers already.
-  void client.put('alone', 'value').catch(() => undefined);
+  void client.put('alone', Buffer.alloc(100_000)).catch(() => undefined);
+  await until(async () => ((await logBytes()) ?? 0) > stoppedAtBytes + 100_000, 'the leader to append it');
   const before = acknowledged.size;
   await until(
     () =>

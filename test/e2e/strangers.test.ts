@@ -10,7 +10,15 @@ import { forge, forgeries } from '../../src/sim/world/stranger/forgeries.js';
 import { encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
 import { until } from '../waiting.js';
-import { agreedStatus, connectTo, endAll, onEnd, temporaryFolder, untilWhole } from './processes.js';
+import {
+  agreedStatus,
+  connectTo,
+  endAll,
+  onEnd,
+  steadyLeader,
+  temporaryFolder,
+  untilWhole,
+} from './processes.js';
 
 afterEach(endAll);
 
@@ -72,6 +80,7 @@ test.each([
     directory: temporaryFolder(),
     ports: await freePorts(3),
     logLevel: 'debug',
+    config: steadyLeader,
     tls,
     onLine,
   });

@@ -7,6 +7,7 @@ import {
   endAll,
   pressCtrlC,
   runCommand,
+  runUntilHeard,
   startCluster,
   startCommand,
   startProgram,
@@ -175,7 +176,13 @@ describe('wrong input', () => {
   });
 
   test('a cluster that is not there', async () => {
-    const { code, stderr } = await runCommand(['watch', '--endpoints', '127.0.0.1:1', '--timeout', '200ms']);
+    const { code, stderr } = await runUntilHeard([
+      'watch',
+      '--endpoints',
+      '127.0.0.1:1',
+      '--timeout',
+      '200ms',
+    ]);
     expect(code).toBe(5);
     expect(stderr).toContain('ECONNREFUSED');
   });

@@ -89,7 +89,8 @@ describe('a cluster with certificates', () => {
     const authority = authorityOf();
     const { ports } = await startCluster(authority);
     const endpoints = ports.map((port) => `127.0.0.1:${port}`);
-    await using client = await connectClient({ endpoints, tls: issued(authority, 'user/orders') });
+    const own = issued(authority, 'user/orders');
+    await using client = await connectClient({ endpoints, tls: own, timeoutMs: patienceMs });
     await client.put('greeting', 'hello');
     expect((await client.get('greeting'))?.text()).toBe('hello');
     expect((await client.status()).nodes).toHaveLength(3);
@@ -114,7 +115,7 @@ describe('a cluster with certificates', () => {
         asked.on('error', reject).end();
       });
     expect(await statusOf('/livez')).toBe(200);
-    expect(await statusOf('/readyz')).toBe(200);
+    await until(async () => (await statusOf('/readyz')) === 200, 'readiness');
     expect(await statusOf('/metrics')).toBe(404);
   });
 
