@@ -1,6 +1,6 @@
 // npm run bench:compare: what a change costs. Loads a cluster of an earlier commit and one of this tree in
 // turns, and says how their processor time per request compares, beside how the earlier commit compares with
-// itself: what is within that says nothing.
+// itself: what is within that says nothing. And how the median time of a request compares.
 //
 //   npm run bench:compare -- [COMMIT] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
 //
@@ -8,17 +8,17 @@
 // baseline.json, which holds what they were. `--keep` writes them there. Rates and times are never kept: they
 // are of a machine and its day.
 
-import { execFileSync } from 'node:child_process';
-import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { operationName, type EarlierReport } from '../../src/cli/bench/report.js';
-import { integerParser } from '../../src/cli/terminal/options.js';
+import type { Workload } from '../../src/cli/bench/load.js';
+import { integerListParser, integerParser } from '../../src/cli/terminal/options.js';
 import { alignColumns } from '../../src/cli/terminal/output.js';
-import { endAll, temporaryFolder } from '../e2e/processes.js';
+import { endAll } from '../e2e/processes.js';
+import { checkOut, startBuild } from './builds.js';
 import { besideItself, median, type Beside } from './ratios.js';
+import type { Figures } from './systems.js';
 
-type Result = EarlierReport['results'][number];
+type Measure = (workload: Workload) => Promise<Figures>;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -30,54 +30,55 @@ const { values, positionals } = parseArgs({
   },
 });
 const rounds = integerParser(1, 100)(values.rounds);
+/** Requests of one run, and keys. */
+const total = integerParser(1)(values.total);
+/** A run of few clients ends before its total. */
+const runSecondsMax = 5;
 const baselinePath = new URL('baseline.json', import.meta.url);
 
-/** A commit as a tree of its own, built. */
-function checkOut(commit: string): string {
-  const folder = temporaryFolder();
-  const run = (command: string, ...given: string[]): Buffer =>
-    execFileSync(command, given, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
-  run('git', 'clone', '--quiet', '--shared', '--no-checkout', process.cwd(), '.');
-  run('git', 'checkout', '--quiet', '--detach', commit);
-  const isSame = read('package-lock.json') === read(join(folder, 'package-lock.json'));
-  if (isSame) symlinkSync(join(process.cwd(), 'node_modules'), join(folder, 'node_modules'));
-  else run('npm', 'ci', '--ignore-scripts', '--silent');
-  run('npm', 'run', 'build', '--silent');
-  return folder;
-}
+const shape = { valueBytes: 256, distribution: 'sequential' } as const;
+const workloads = (['put', 'get'] as const).flatMap((operation) =>
+  integerListParser(
+    1,
+    100_000,
+  )(values.clients).map((clients): Workload => ({ ...shape, operation, clients })),
+);
 
-function measure(folder: string): readonly Result[] {
-  const flags = ['--ops', 'put,get', '--clients', values.clients, '--total', values.total, '--json'];
-  const output = execFileSync(process.execPath, ['bin/kvorum.js', 'bench', ...flags], {
-    cwd: folder,
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  const { results } = JSON.parse(output.toString()) as EarlierReport;
-  if (results.some(({ processorMicroseconds }) => !Number.isFinite(processorMicroseconds))) {
-    throw new Error('the bench of that commit does not tell processor time: take a later one');
-  }
-  return results;
-}
+const nameOf = ({ operation, clients }: Workload): string =>
+  `${operation}, ${clients} ${clients === 1 ? 'client' : 'clients'}`;
 
-const nameOf = (result: Result): string => `${operationName(result)}, ${result.clients} clients`;
+/** Its cluster has all keys, and has met each workload: V8 compiles for long. */
+async function prepared(build: string): Promise<Measure> {
+  const open = await startBuild(build);
+  await open({ ...shape, operation: 'put', clients: 256 }, total).run({ operationsMax: total });
+  const measure: Measure = (workload) =>
+    open(workload, total).run({ operationsMax: total, seconds: runSecondsMax });
+  for (const workload of workloads) await measure(workload);
+  return measure;
+}
 
 /** Earlier, now, earlier, now, …, earlier: whatever the machine does meanwhile, both have the same of it. */
-function compare(commit: string): string[] {
+async function compare(commit: string): Promise<string[]> {
   console.error(`building ${commit}`);
-  const earlier = checkOut(commit);
-  const before = [measure(earlier)];
-  const now: (readonly Result[])[] = [];
-  for (let round = 1; round <= rounds; round++) {
-    console.error(`round ${round} of ${rounds}`);
-    now.push(measure('.'));
-    before.push(measure(earlier));
+  const [measureEarlier, measureNow] = [await prepared(checkOut(commit)), await prepared('.')];
+  const rows: string[][] = [];
+  for (const workload of workloads) {
+    console.error(nameOf(workload));
+    const before = [await measureEarlier(workload)];
+    const now: Figures[] = [];
+    for (let round = 1; round <= rounds; round++) {
+      now.push(await measureNow(workload));
+      before.push(await measureEarlier(workload));
+    }
+    const beside = (field: keyof Figures): Beside => {
+      const of = (figures: Figures): number => figures[field];
+      return besideItself(before.map(of), now.map(of));
+    };
+    const p50 = median(beside('p50Ms').ratios).toFixed(2);
+    rows.push([nameOf(workload), ...cells(beside('processorMicroseconds')), p50]);
   }
-  const rows = (now[0] ?? []).map((first, at) => {
-    const costOf = (results: readonly Result[]): number => results[at]?.processorMicroseconds ?? NaN;
-    return [nameOf(first), ...cells(besideItself(before.map(costOf), now.map(costOf)))];
-  });
   const head = ['processor time per request', 'this tree', 'from', 'to', `${commit} with itself, from`, 'to'];
-  return alignColumns([head, ...rows], [1, 2, 3, 4, 5]);
+  return alignColumns([[...head, 'p50'], ...rows], [1, 2, 3, 4, 5, 6]);
 }
 
 function cells({ ratios, own }: Beside): string[] {
@@ -92,14 +93,18 @@ function cells({ ratios, own }: Beside): string[] {
 }
 
 /** Each workload through the first one. */
-function compareWorkloads(): string[] {
-  const runs = Array.from({ length: rounds }, () => measure('.'));
-  const baseline = JSON.parse(read(baselinePath)) as Record<string, number>;
-  const found = (runs[0] ?? []).map((first, at) => {
-    const ratios = runs.map(
-      (run) => (run[at]?.processorMicroseconds ?? NaN) / (run[0]?.processorMicroseconds ?? NaN),
-    );
-    return [nameOf(first), Number(median(ratios).toFixed(2))] as const;
+async function compareWorkloads(): Promise<string[]> {
+  const measure = await prepared('.');
+  const runs: number[][] = [];
+  for (let round = 1; round <= rounds; round++) {
+    const costs: number[] = [];
+    for (const workload of workloads) costs.push((await measure(workload)).processorMicroseconds);
+    runs.push(costs);
+  }
+  const baseline = JSON.parse(readFileSync(baselinePath, 'utf8')) as Record<string, number>;
+  const found = workloads.map((workload, at) => {
+    const ratios = runs.map((costs) => (costs[at] ?? NaN) / (costs[0] ?? NaN));
+    return [nameOf(workload), Number(median(ratios).toFixed(2))] as const;
   });
   if (values.keep) writeFileSync(baselinePath, `${JSON.stringify(Object.fromEntries(found), null, 2)}\n`);
   const rows = found.map(([name, ratio]) => [name, ratio.toFixed(2), baseline[name]?.toFixed(2) ?? 'new']);
@@ -107,13 +112,9 @@ function compareWorkloads(): string[] {
   return alignColumns([head, ...rows], [1, 2]);
 }
 
-function read(path: string | URL): string {
-  return readFileSync(path, 'utf8');
-}
-
 const [commit] = positionals;
 try {
-  console.log((commit === undefined ? compareWorkloads() : compare(commit)).join('\n'));
+  console.log((await (commit === undefined ? compareWorkloads() : compare(commit))).join('\n'));
 } finally {
   await endAll();
 }

@@ -10,12 +10,10 @@ import { pathToFileURL } from 'node:url';
 import type { LoadClient } from '../../src/cli/bench/load.js';
 import { onEnd, temporaryFolder } from '../e2e/processes.js';
 import { until } from '../waiting.js';
-import { loadedFromHere, startEtcdMembers, type System } from './systems.js';
+import { connectionCount, loadedFromHere, startEtcdMembers, type System } from './systems.js';
 
 const clientPackages = ['etcd3@1.1.2', 'redis@6.4.0', '@nats-io/kv@3.4.0', '@nats-io/transport-node@3.5.0'];
 const clientsFolder = join(tmpdir(), 'kvorum-node-clients');
-/** As many as kvorum has. */
-const connectionCount = 4;
 
 /** etcd through `etcd3`, the client of most Node services that use it. */
 export async function startEtcdOfNode(): Promise<System> {

@@ -39,10 +39,14 @@ export interface System {
 
 const run = promisify(execFile);
 const timeoutMs = 30_000;
+/** Client objects that share the requests, of each system that is loaded from this process. */
+export const connectionCount = 4;
 
 export async function startKvorum(version: string): Promise<System> {
   const { cluster } = await startCluster();
-  const connections = await Promise.all([1, 2, 3, 4].map(() => connectTo(cluster.endpoints)));
+  const connections = await Promise.all(
+    Array.from({ length: connectionCount }, () => connectTo(cluster.endpoints)),
+  );
   const processes = cluster.nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 }));
   return { name: 'kvorum', version, open: loadedFromHere(connections, processes) };
 }

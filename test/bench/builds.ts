@@ -1,0 +1,49 @@
+// A cluster of any build of kvorum as a system to be measured: its own nodes and its own client library,
+// under the load generator of this tree. So two builds are measured alike, however old one of them is.
+
+import { execFileSync } from 'node:child_process';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { freePorts } from '../../src/cli/local-cluster.js';
+import type * as library from '../../src/client/index.js';
+import { onEnd, startProgram, temporaryFolder } from '../e2e/processes.js';
+import { patienceMs, until } from '../waiting.js';
+import { connectionCount, loadedFromHere, type System } from './systems.js';
+
+/** A commit as a tree of its own, built. */
+export function checkOut(commit: string): string {
+  const folder = temporaryFolder();
+  const run = (command: string, ...given: string[]): Buffer =>
+    execFileSync(command, given, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+  run('git', 'clone', '--quiet', '--shared', '--no-checkout', process.cwd(), '.');
+  run('git', 'checkout', '--quiet', '--detach', commit);
+  const isSame = readFileSync('package-lock.json').equals(readFileSync(join(folder, 'package-lock.json')));
+  if (isSame) symlinkSync(join(process.cwd(), 'node_modules'), join(folder, 'node_modules'));
+  else run('npm', 'ci', '--ignore-scripts', '--silent');
+  run('npm', 'run', 'build', '--silent');
+  return folder;
+}
+
+/** Three nodes of the tree in `build`, which has been built. */
+export async function startBuild(build: string): Promise<System['open']> {
+  const folder = temporaryFolder();
+  const members = (await freePorts(3)).map((port, at) => ({
+    id: `n${at + 1}`,
+    address: `127.0.0.1:${port}`,
+  }));
+  const file = join(folder, 'cluster.json');
+  writeFileSync(file, JSON.stringify({ members }));
+  const processes = members.map(({ id }) => {
+    const flags = ['--cluster', file, '--node', id, '--data-dir', join(folder, id), '--log-level', 'error'];
+    const { child } = startProgram(process.execPath, [resolve(build, 'bin/kvorum.js'), 'start', ...flags]);
+    return { id, pid: child.pid ?? 0 };
+  });
+  const path = pathToFileURL(resolve(build, 'dist/client/index.js'));
+  const { connect } = (await import(path.href)) as typeof library;
+  const options = { endpoints: members.map(({ address }) => address), timeoutMs: patienceMs };
+  const connections = await Promise.all(Array.from({ length: connectionCount }, () => connect(options)));
+  for (const client of connections) onEnd(() => client.close());
+  await until(() => connections[0]?.put('ready', ''), `the cluster of ${build} to serve`);
+  return loadedFromHere(connections, processes);
+}
