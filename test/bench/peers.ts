@@ -23,7 +23,7 @@ import { endAll } from '../e2e/processes.js';
 import { drawRatios } from './plot.js';
 import { rowName, rowOf, type Pair, type Row } from './ratios.js';
 import { startEtcdOfNode, startNats, startRedis } from './node-clients.js';
-import { startEtcd, startKvorum, type Figures, type System } from './systems.js';
+import { runUndisturbed, startEtcd, startKvorum, type Figures, type System } from './systems.js';
 import { dataSets, plainDataSets, quickDataSets, type DataSet } from './workloads.js';
 
 const { values } = parseArgs({
@@ -74,7 +74,7 @@ async function measure(system: System, workload: Workload, keys: number): Promis
     if (operationsPerSecond <= before * settledGrowth) break;
     before = operationsPerSecond;
   }
-  const figures = await load.run({ seconds });
+  const figures = await runUndisturbed(load, { seconds });
   load.close();
   return figures;
 }

@@ -1,6 +1,7 @@
 // Systems of `npm run bench:peers`: kvorum, and etcd as its own load generator sees it. Three processes each.
 
 import { execFile, execFileSync, spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -131,4 +132,30 @@ function etcdFlags(workload: Workload, keys: number): string[] {
   const flags = { op: operation, clients, conns: connections, size: valueBytes, keys, reads: readPercent };
   const uniform = distribution === 'uniform';
   return Object.entries({ ...flags, uniform }).map(([name, value]) => `-${name}=${value}`);
+}
+
+/** A run is done again when the host of a virtual machine kept more than this part of its processors. */
+const stolenShareMax = 0.05;
+const triesMax = 3;
+
+/** One run. Whether it is done again is decided by what the system says of itself, never by its figures. */
+export async function runUndisturbed(load: Load, limits: Limits): Promise<Measured> {
+  for (let tries = 1; ; tries++) {
+    const before = processorTicks();
+    const measured = await load.run(limits);
+    const after = processorTicks();
+    const share = (after.stolen - before.stolen) / Math.max(1, after.all - before.all);
+    if (share <= stolenShareMax) return measured;
+    const isLast = tries === triesMax;
+    console.error(`the host kept ${Math.round(100 * share)} % of a run: ${isLast ? 'it counts' : 'again'}`);
+    if (isLast) return measured;
+  }
+}
+
+/** Since the start of the system; none where it does not tell. */
+function processorTicks(): { readonly all: number; readonly stolen: number } {
+  if (process.platform !== 'linux') return { all: 0, stolen: 0 };
+  // user, nice, system, idle, iowait, irq, softirq, steal: proc_stat(5).
+  const ticks = readFileSync('/proc/stat', 'utf8').split(/\s+/, 9).slice(1).map(Number);
+  return { all: ticks.reduce((sum, one) => sum + one, 0), stolen: ticks[7] ?? 0 };
 }
