@@ -1,6 +1,6 @@
 // How far V8 lets the heap of a node grow between two full collections. Left to itself it chooses between 1.1
 // and 4 times what is alive, by how fast objects are made, and counts buffers against that limit without
-// counting them in the speed. So large values got a full collection every few requests, two fifths of all
+// counting them in the speed. So large values got a full collection every few requests, a third of all
 // processor time, and small ones more memory than they need: docs/performance.md has the figures.
 
 import { setFlagsFromString } from 'node:v8';
