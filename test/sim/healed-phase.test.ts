@@ -42,6 +42,23 @@ describe('a core', () => {
     expect(coverage).toMatchObject({ 'core without a node': 1, 'node heard and deaf for ever': 1 });
   });
 
+  it('sees a node stop whose disk was wiped, also when that was paused until the healing', () => {
+    const faults: Fault[] = [
+      { kind: 'damage', atMs: 2_000, node: 0, downMs: 500, damage: 'wipe', position: 0 },
+      { kind: 'pause', atMs: 2_501, node: 0, forMs: 1_499, resume: 'timersFirst' },
+    ];
+    expect(runSimulation(planFor(3, coreWithout(3, { 0: 'sick' }), faults)).violations).toEqual([]);
+  });
+
+  it('comes to rest when somebody gets the lock at the moment of the healing', () => {
+    // The lease is granted and the lock asked for before it, the answer comes after it.
+    const holder = { client: 0, atMs: 3_988, ttlMs: 2_000, holdsMs: 100, endsBy: 'revoking' } as const;
+    const plan = { ...planFor(3, coreWithout(3, {})), operations: [], leaseholders: [holder] };
+    const { violations, coverage } = runSimulation(plan);
+    expect(violations).toEqual([]);
+    expect(coverage).toMatchObject({ 'lock taken': 1 });
+  });
+
   it('that is no majority can serve nobody, and that is noticed in time', () => {
     const plan = planFor(5, coreWithout(5, { 0: 'dead', 1: 'cut', 2: 'mute' }));
     const { violations, virtualMs } = runSimulation(plan);

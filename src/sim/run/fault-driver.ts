@@ -337,6 +337,8 @@ export class FaultDriver {
     if (state === 'dead') machine.bury();
     // One that leads and is alive, but too slow for any request, is not deposed.
     machine.slowProcessor(0);
+    // It is to stop by itself, which it cannot while it stands still.
+    if (state === 'sick' && machine.isWiped) machine.resume('messagesFirst');
     if (state === 'dead' || state === 'sick') return;
     machine.heal();
     const outward = nodes.map((other): Way => [name, other]);

@@ -109,11 +109,11 @@ export class Leaseholder {
         else this.after(againMs, () => this.takeLock(leaseId));
         return;
       }
-      this.holding = { name: this.name, token: answer.revision, aliveUntilUs: 0 };
-      this.holdings.push(this.holding);
+      const holding = { name: this.name, token: answer.revision, aliveUntilUs: 0 };
+      this.holding = holding;
+      this.holdings.push(holding);
       this.context.count('lock taken');
-      this.work(this.holding);
-      const { holding } = this;
+      this.work(holding);
       this.after(this.plan.holdsMs, () => {
         if (this.holding === holding) this.endHolding(holding);
       });
