@@ -115,6 +115,9 @@ export class Connections {
       if (!connection.hasRoom(nowMs)) continue;
       if (best === undefined || isBetter(connection, best, request, nearest, nowMs)) best = connection;
     }
+    if (nearest && best !== undefined && ++best.reads.share > shareMax) {
+      for (const { reads } of this.byAddress.values()) reads.share >>>= 1;
+    }
     return best;
   }
 
@@ -390,9 +393,23 @@ function isFurther(a: Connection, b: Connection): boolean {
   return a.latencyMs > b.latencyMs * nearFactor && a.latencyMs > b.latencyMs + nearMs;
 }
 
+/** Then all shares are halved: a node that was away has little to make up for. */
+const shareMax = 16_384;
+
 /**
- * Not the one to avoid, not a silent one, not one that is behind, not one that is further away when the
- * nearest is wanted, then the one with the fewest reads.
+ * By what is outstanding alone, a node whose answers come a little sooner got twice the reads of another, and
+ * more. So shares are kept even, until one node has this many times as many reads to answer as the other.
+ */
+const backlogFactor = 2;
+
+function sharesWith({ readsOutstanding: a }: Connection, { readsOutstanding: b }: Connection): boolean {
+  return Math.max(a, b) < Math.min(a, b) * backlogFactor;
+}
+
+/**
+ * Not the one to avoid, not a silent one, not one that is behind; when the nearest is wanted, not one that is
+ * further away, and of two that are both busy the one with the smaller share; then the one with the fewest
+ * reads.
  */
 function isBetter(
   a: Connection,
@@ -407,6 +424,7 @@ function isBetter(
   if (aMay !== bMay) return aMay;
   if (nearest && isFurther(b, a)) return true;
   if (nearest && isFurther(a, b)) return false;
+  if (nearest && a.reads.share !== b.reads.share && sharesWith(a, b)) return a.reads.share < b.reads.share;
   if (a.readsOutstanding !== b.readsOutstanding) return a.readsOutstanding < b.readsOutstanding;
   return nearest && a.latencyMs < b.latencyMs;
 }

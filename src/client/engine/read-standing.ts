@@ -8,6 +8,8 @@ import type { PendingRequest } from './pending-request.js';
 import type { EngineRequest, EngineResult } from './requests.js';
 
 export class ReadStanding {
+  /** How many of the reads for the nearest node this one got lately. */
+  share = 0;
   private readonly context: EngineContext;
   private isBehindUntilMs = -Infinity;
 
