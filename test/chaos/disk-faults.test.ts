@@ -100,6 +100,23 @@ describe('notes', () => {
     expect(existsSync(join(world.chaosFolder, syncNoteName('wal/0000000001.wal')))).toBe(false);
   });
 
+  test('begin anew for a segment that is used again', async () => {
+    const world = makeWorld();
+    const { disk } = world;
+    const old = await createZeroed(disk, 'wal/0000000001.wal', 65_536);
+    await write(old, 0, ones(60_000));
+    await sync(old);
+    old.closeSync();
+    disk.renameSync('wal/0000000001.wal', 'wal/0000000001.spare');
+    const file = disk.openSync('wal/0000000001.spare', { create: false });
+    await write(file, 0, Buffer.alloc(65_536));
+    await write(file, 0, ones(100));
+    await sync(file);
+    file.closeSync();
+    disk.renameSync('wal/0000000001.spare', 'wal/0000000009.wal');
+    expect(noteOf(world, 'wal/0000000009.wal')).toEqual([100, 100]);
+  });
+
   test('a sync covers what was written before it began, no more', async () => {
     const world = makeWorld();
     const file = world.disk.openSync('wal/a.wal', { create: true });

@@ -5,6 +5,9 @@ import type { Mutant } from './mutant.js';
 const writer = 'storage/wal/writer.ts';
 const recovery = 'storage/wal/recovery.ts';
 const segments = 'storage/wal/segments.ts';
+const sealed = 'storage/wal/sealed.ts';
+const reader = 'storage/wal/reader.ts';
+const spares = 'test/storage/wal-spares.test.ts';
 
 export const diskMutants: readonly Mutant[] = [
   {
@@ -258,5 +261,66 @@ export const diskMutants: readonly Mutant[] = [
           '    } else if (batch !== undefined) this.settle(batch);\n',
       },
     ],
+  },
+  {
+    id: 'D9',
+    name: 'a segment is used again without being zeroed',
+    edits: [
+      { file: segments, find: 'writeZeros(made, made.sizeSync(), next);', replace: 'next(undefined);' },
+    ],
+    test: { file: spares, name: 'leave a whole log and no old batch in it' },
+  },
+  {
+    id: 'D9b',
+    name: 'a segment that is used again gets its name before its zeros are synced',
+    edits: [
+      { file: segments, find: 'writeZeros(made, made.sizeSync(), next);', replace: 'next(undefined);' },
+      {
+        file: segments,
+        find: '        disk.renameSync(temporary, path);\n        disk.syncD',
+        replace:
+          '        made?.writeSync(segmentHeaderBytes, Buffer.alloc(header.capacityBytes - segmentHeaderBytes));\n        disk.renameSync(temporary, path);\n        disk.syncD',
+      },
+    ],
+    test: { file: spares, name: 'leave a whole log and no old batch in it' },
+  },
+  {
+    id: 'D9c',
+    name: 'a segment is zeroed before the loss of its old name is durable',
+    edits: [
+      {
+        file: sealed,
+        find: '      this.disk.syncDirectory(this.directory, removed);',
+        replace:
+          '      if (spare !== undefined) removed(undefined);\n      else this.disk.syncDirectory(this.directory, removed);',
+      },
+    ],
+    test: { file: spares, name: 'are not zeroed while a crash could bring back their old name' },
+  },
+  {
+    id: 'D9d',
+    name: 'a read goes on in a segment that is used again',
+    edits: [
+      { file: reader, find: ' || wanted <= this.index.baseIndex', replace: '' },
+      {
+        file: reader,
+        find: 'if (mark === undefined) return false;',
+        replace: 'if (mark === undefined) return this.mark !== undefined;',
+      },
+      { file: reader, find: 'this.request.firstIndex <= this.index.baseIndex;', replace: 'false;' },
+    ],
+    test: { file: spares, name: 'give a read that is under way in them nothing' },
+  },
+  {
+    id: 'D9e',
+    name: 'spares keep their room on a disk that is nearly full',
+    edits: [{ file: segments, find: 'this.isRoomScarce ? 0 : ', replace: '' }],
+    test: { file: spares, name: 'are given up, and kept again when there is room' },
+  },
+  {
+    id: 'D9f',
+    name: 'a log that is short of segments on a full disk deletes those that it cuts off',
+    edits: [{ file: segments, find: ', readySegments - this.ready.length)', replace: ', 0)' }],
+    test: { file: spares, name: 'let the log go on at once' },
   },
 ];

@@ -57,7 +57,9 @@ export function withSyncNotes(disk: Disk, folder: string): Disk {
     makeDirectorySync: (directory) => disk.makeDirectorySync(directory),
     renameSync: (from, to) => {
       disk.renameSync(from, to);
-      if (existsSync(notePath(from))) renameSync(notePath(from), notePath(to));
+      // A segment that gives up its name is zeroed next: what was noted of it holds no more.
+      if (from.endsWith('.wal')) rmSync(notePath(from), { force: true });
+      else if (existsSync(notePath(from))) renameSync(notePath(from), notePath(to));
     },
     removeSync: (path, options) => {
       disk.removeSync(path, options);

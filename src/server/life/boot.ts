@@ -39,6 +39,7 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { Diverged } from '../replica/divergence.js';
 import { checkLogLevels } from '../replica/entry-checks.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
+import { sparesMaxOf } from '../space/log-retention.js';
 
 /** The data folder without its store and log. */
 export interface Folder {
@@ -182,6 +183,7 @@ export function openLog(
     timers: env.timers,
     report: env.report,
     quotaBytes: config.wal.quotaBytes,
+    sparesMax: sparesMaxOf(config),
     recentEntriesBytesMax: config.raft.entryCacheBytesMax,
     appliedIndexFloor,
     onFailure,

@@ -20,16 +20,23 @@ const fullSegments = 2;
 /** From one attempt to hand over to the next: soon at first, rarely where all disks are full. */
 const handOverIntervalMsMin = 1_000;
 const handOverIntervalMsMax = 300_000;
+/**
+ * The log keeps spares only while this multiple of the mark of a low disk is free beside them: they are gone
+ * well before the store or a snapshot needs their room.
+ */
+const sparesFactor = 2;
+
+type Log = Pick<Wal, 'isOverQuota' | 'logBytes' | 'spareBytes' | 'noteRoom'>;
 
 export class FreeSpace {
   private readonly env: ServerEnv;
-  private readonly wal: Pick<Wal, 'isOverQuota' | 'logBytes'>;
+  private readonly wal: Log;
   private readonly config: WalConfig;
   private readonly disk: LowDisk;
   private nextHandOverMs: Millis = 0;
   private handOverIntervalMs = handOverIntervalMsMin;
 
-  constructor(env: ServerEnv, wal: Pick<Wal, 'isOverQuota' | 'logBytes'>, config: WalConfig) {
+  constructor(env: ServerEnv, wal: Log, config: WalConfig) {
     this.env = env;
     this.wal = wal;
     this.config = config;
@@ -37,7 +44,9 @@ export class FreeSpace {
       env,
       segmentBytes: config.segmentBytes,
       intervalMs: lookIntervalMs,
+      spareBytes: () => wal.spareBytes,
       looked: (isLow, wasLow) => {
+        wal.noteRoom(this.disk.freeBytes - wal.spareBytes < sparesFactor * this.disk.markBytes);
         if (isLow !== wasLow) this.turned(isLow);
       },
     });

@@ -31,6 +31,14 @@ export interface SnapshotPins {
 const followersLimit = 2;
 const sendsLimit = 4;
 
+/**
+ * How many segments the log keeps to use them again: what a cut by bytes takes, and one for a cut that comes
+ * late. As many are needed until the next cut.
+ */
+export function sparesMaxOf({ snapshot, wal }: Pick<NodeConfig, 'snapshot' | 'wal'>): number {
+  return Math.ceil(snapshot.logBytesMax / 2 / wal.segmentBytes) + 1;
+}
+
 export class LogRetention {
   private readonly context: LogRetentionContext;
   private readonly pins: SnapshotPins;

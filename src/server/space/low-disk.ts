@@ -15,6 +15,8 @@ export interface LowDiskOptions {
   readonly segmentBytes: number;
   /** A look is not older than this when `look` is called often enough. */
   readonly intervalMs: Millis;
+  /** Bytes that the node holds and gives up when room is scarce: they count as free. Default none. */
+  readonly spareBytes?: () => number;
   /** After each look that the disk answered. */
   looked(isLow: boolean, wasLow: boolean): void;
 }
@@ -43,7 +45,7 @@ export class LowDisk {
 
   /** Looks when it is time to. */
   look(): void {
-    const { env, intervalMs, looked } = this.options;
+    const { env, intervalMs, spareBytes, looked } = this.options;
     if (this.isLooking || env.clock.nowMs() - this.lookedMs < intervalMs) return;
     this.isLooking = true;
     env.disk.freeBytes((error, freeBytes) => {
@@ -52,8 +54,8 @@ export class LowDisk {
       // Who cannot say has not said that it is full: the write itself will tell.
       if (error !== undefined) return;
       const wasLow = this.low;
-      this.free = freeBytes;
-      this.low = freeBytes < this.markBytes * (wasLow ? recoveredFactor : 1);
+      this.free = freeBytes + (spareBytes?.() ?? 0);
+      this.low = this.free < this.markBytes * (wasLow ? recoveredFactor : 1);
       looked(this.low, wasLow);
     });
   }

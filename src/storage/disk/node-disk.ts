@@ -7,15 +7,8 @@ import { join } from 'node:path';
 import type { Disk, DiskFile, Done } from '../../base/env.js';
 import { Descriptors } from './descriptors.js';
 import { attempt, diskError, FolderUses, NodeFile, type WriteCalls } from './node-file.js';
+import { writeZeros } from './zeros.js';
 
-/**
- * Zeros are written in small pieces: Linux keeps a file in units as large as the writes that made it, and
- * goes over a whole unit for each append to it. 30 µs for an append and its sync, 40 to 60 with pieces of 2
- * MiB.
- */
-const zeroPieceBytes = 65_536;
-/** They are synced after so many, so that one sync never has to wait for very much. */
-const zeroSyncBytes = 16 * zeroPieceBytes;
 /**
  * The system frees a file's space in the call that lets go of it last: 20 to 50 ms for a segment of the log.
  * So many files at once are held open while their names are removed, and closed outside of the loop: half of
@@ -59,26 +52,10 @@ export class NodeDisk implements Disk {
         return;
       }
       const file = new NodeFile(path, descriptor, this.calls, this.uses);
-      const zeros = Buffer.alloc(Math.min(zeroPieceBytes, bytes));
-      const fill = (offset: number): void => {
-        const piece = zeros.subarray(0, Math.min(zeros.length, bytes - offset));
-        file.write(offset, [piece], (writeError) => {
-          const end = offset + piece.length;
-          if (writeError !== undefined) fail(writeError);
-          else if (end < bytes && end % zeroSyncBytes !== 0) fill(end);
-          else file.sync((syncError) => afterPiece(end, syncError));
-        });
-      };
-      const afterPiece = (offset: number, error: Error | undefined): void => {
-        if (error !== undefined) fail(error);
-        else if (offset < bytes) fill(offset);
-        else done(undefined, file);
-      };
-      const fail = (error: Error): void => {
-        file.discard();
-        done(error, undefined);
-      };
-      fill(0);
+      writeZeros(file, bytes, (error) => {
+        if (error !== undefined) file.discard();
+        done(error, error === undefined ? file : undefined);
+      });
     });
   }
 

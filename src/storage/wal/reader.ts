@@ -230,7 +230,7 @@ export class EntryReader {
 
   private finish(error: Error | undefined): void {
     this.source.close();
-    // A file that was removed while it was read is no fault: its entries are below the base now.
+    // A file that was removed or used again while it was read is no fault: its entries are below the base.
     const isGone = this.request.firstIndex <= this.index.baseIndex;
     if (error === undefined || isGone) this.done(undefined, isGone ? [] : this.walk.entries);
     else this.done(error, []);

@@ -40,6 +40,7 @@ import {
   type Segment,
   type SegmentOptions,
 } from './segments.js';
+import { removeSpares } from './spares.js';
 
 /** What a crash left of the last write, and was cut off. */
 export interface TornTail {
@@ -171,7 +172,8 @@ class Recovery {
       if (!batch.commit.sealed) continue;
       const lastIndex = batch.commit.lastIndex;
       const { path, seed } = segment;
-      this.sealed.push({ number: segmentNumber, path, bytes: segment.file.sizeSync(), seed, lastIndex });
+      const bytes = segment.file.sizeSync();
+      this.sealed.push({ number: segmentNumber, path, bytes, fileBytes: bytes, seed, lastIndex });
       this.closeAllBut(segment.file);
       return;
     }
@@ -336,6 +338,7 @@ class Recovery {
     this.repair();
     settle(last.segment, last.batch);
     removeUnfinished(this.disk, this.options.directory);
+    removeSpares(this.disk, this.options.directory);
     this.disk.syncDirectorySync(this.options.directory);
     this.disk.syncDirectorySync('.');
     const kept = new Set([active.file, ...this.ready.map((segment) => segment.file)]);

@@ -1,20 +1,25 @@
-// The finished segments of the log, oldest first, and their removal once the log begins after them. Must
-// never leave a gap: one file is removed and its folder synced before the next, so that a crash keeps a
-// contiguous rest.
+// The finished segments of the log, oldest first, and their removal once the log begins after them: a file
+// becomes a spare, or is deleted. Must never leave a gap: one name is removed and its folder synced before
+// the next, so that a crash keeps a contiguous rest.
 
 import type { Disk, Done } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
-import { diskFailure } from './segments.js';
+import { diskFailure, type SegmentPool } from './segments.js';
+import { sparePath } from './spares.js';
 
 /** A finished segment. */
 export interface SealedSegment {
   readonly number: number;
   readonly path: string;
   readonly bytes: number;
+  /** With the zeros behind its last batch. */
+  readonly fileBytes: number;
   readonly seed: number;
   /** Last index of the log when the segment was finished. */
   readonly lastIndex: LogIndex;
 }
+
+type SpareTaker = Pick<SegmentPool, 'wantsSpare' | 'addSpare'>;
 
 export class SealedSegments {
   private readonly disk: Disk;
@@ -28,18 +33,21 @@ export class SealedSegments {
   private dropping = false;
   private stopped = false;
   private stopDone: (() => void) | undefined;
+  private readonly pool: SpareTaker;
   private readonly onFailure: (error: Error) => void;
 
   constructor(
     disk: Disk,
     directory: string,
     segments: readonly SealedSegment[],
+    pool: SpareTaker,
     onFailure: (error: Error) => void,
   ) {
     this.disk = disk;
     this.directory = directory;
     this.segments = [...segments];
     this.sumBytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
+    this.pool = pool;
     this.onFailure = onFailure;
   }
 
@@ -69,17 +77,21 @@ export class SealedSegments {
     this.dropping = true;
     this.segments.shift();
     this.sumBytes -= oldest.bytes;
+    const spare = this.pool.wantsSpare(oldest.fileBytes) ? sparePath(oldest.path) : undefined;
     const removed: Done = (error) => {
       this.dropping = false;
       if (error !== undefined) {
         this.stopped = true;
         this.onFailure(diskFailure('removal of', oldest.path, 0, error));
+      } else if (spare !== undefined) {
+        this.pool.addSpare(spare);
       }
       this.stopDone?.();
       this.dropUpTo(this.baseIndex);
     };
     try {
-      this.disk.removeSync(oldest.path, { mayFreeLater: true });
+      if (spare === undefined) this.disk.removeSync(oldest.path, { mayFreeLater: true });
+      else this.disk.renameSync(oldest.path, spare);
       this.disk.syncDirectory(this.directory, removed);
     } catch (error) {
       removed(error as Error);

@@ -1,14 +1,16 @@
 // The files of the log: their names, their headers, and the pool of segments prepared ahead. A segment gets
 // its final name only when its zeros and its header are synced, so a file with such a name that is short or
 // has a bad header is damaged, never half made. Two segments are kept ready: with no space left on the disk
-// the log can still go on, and a node can still start (tikv/raft-engine#344). Must never hold up the log
-// while a ready segment exists.
+// the log can still go on, and a node can still start (tikv/raft-engine#344). A segment is made of a spare
+// (spares.ts) where there is one, by the same steps. Must never hold up the log while a ready segment exists.
 
 import { defined } from '../../base/assert.js';
 import type { Disk, DiskFile, Done, Entropy, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { writeZeros } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed, type SegmentHeader } from './format.js';
+import { Spares } from './spares.js';
 
 /** An open segment file with a valid header. */
 export interface Segment {
@@ -99,11 +101,13 @@ export function diskFailure(action: string, path: string, offset: number, cause:
 export interface PoolOptions extends SegmentOptions {
   readonly timers: Timers;
   readonly report: Report<StorageEvent>;
+  /** Segments that were cut off and wait to be used again, at most. */
+  readonly sparesMax: number;
   /** A segment can be taken now, or it turned out that there is no room for one. */
   readonly onChange: () => void;
   /**
-   * A segment could not be made for another reason than a full disk. Called at most once; the pool has
-   * stopped.
+   * A segment could not be made for another reason than a full disk, or a spare could not be removed. The
+   * pool has stopped.
    */
   readonly onFailure: (error: Error) => void;
 }
@@ -122,11 +126,19 @@ export class SegmentPool {
   private closeDone: (() => void) | undefined;
   /** The last try to make a segment found the disk full. */
   private diskFull = false;
+  private readonly spares: Spares;
+  /** Others need the room that spares would take. */
+  private isRoomScarce = false;
 
   constructor(options: PoolOptions, ready: readonly Segment[], nextNumber: number) {
     this.options = options;
     this.ready = [...ready];
     this.nextNumber = nextNumber;
+    const onFailure = (path: string, error: Error): void => {
+      this.stopped = true;
+      options.onFailure(diskFailure('removal of', path, 0, error));
+    };
+    this.spares = new Spares({ ...options, onFailure });
   }
 
   /** There is no room on the disk for the segments that should be ready. */
@@ -136,6 +148,30 @@ export class SegmentPool {
 
   get hasReady(): boolean {
     return this.ready.length > 0;
+  }
+
+  get spareBytes(): number {
+    return this.spares.fileCount * this.options.segmentBytes;
+  }
+
+  /** Whether a file of this length that the log has cut off is to become a spare. */
+  wantsSpare(fileBytes: number): boolean {
+    return fileBytes === this.options.segmentBytes && this.spares.count < this.sparesWanted;
+  }
+
+  /** Takes a file whose name as a spare is durable. */
+  addSpare(path: string): void {
+    this.spares.add(path);
+    // A spare needs no room, so there is nothing to wait for.
+    if (this.retryTimer !== undefined) this.options.timers.clear(this.retryTimer);
+    this.retryTimer = undefined;
+    this.fill();
+  }
+
+  /** While room is scarce, no spare is kept that would have to wait for its use. */
+  noteRoom(isScarce: boolean): void {
+    this.isRoomScarce = isScarce;
+    this.spares.keepOnly(this.sparesWanted);
   }
 
   /** The next segment, if it is ready; `onChange` tells when it is. */
@@ -158,7 +194,10 @@ export class SegmentPool {
     });
   }
 
-  /** Stops making segments. `done` comes when no file operation is under way and all files are closed. */
+  /**
+   * Stops making segments and removes the spares. `done` comes when no file operation is under way and all
+   * files are closed.
+   */
   close(done: () => void): void {
     this.stopped = true;
     if (this.retryTimer !== undefined) this.options.timers.clear(this.retryTimer);
@@ -166,12 +205,17 @@ export class SegmentPool {
     if (!this.making) this.options.timers.defer(() => this.closeReady());
   }
 
+  /** One that becomes a ready segment at once is always wanted: on a full disk there may be no other. */
+  private get sparesWanted(): number {
+    return Math.max(this.isRoomScarce ? 0 : this.options.sparesMax, readySegments - this.ready.length);
+  }
+
   private closeReady(): void {
     for (const segment of this.ready) segment.file.closeSync();
     this.ready.length = 0;
     const done = this.closeDone;
     this.closeDone = undefined;
-    done?.();
+    if (done !== undefined) this.spares.close(done);
   }
 
   private made(segment: Segment): void {
@@ -192,6 +236,11 @@ export class SegmentPool {
       this.options.onFailure(error);
       return;
     }
+    // One came meanwhile; or the file system needs room to overwrite, and has that of the spare that failed.
+    if (this.spares.count > 0) {
+      this.fill();
+      return;
+    }
     if (!this.diskFull) {
       this.options.report({ kind: 'logRoomLow', errno, readySegments: this.ready.length });
     }
@@ -206,18 +255,25 @@ export class SegmentPool {
   /** Zeros, header, sync, name, sync of the folder: only then is it a segment. */
   private make(done: (error: Error | undefined, segment: Segment | undefined) => void): void {
     const { disk, directory } = this.options;
-    const temporary = unfinishedPath(directory);
     const header = newSegmentHeader(this.options, this.nextNumber);
+    const spare = this.spares.take();
+    const temporary = spare ?? unfinishedPath(directory);
     const path = segmentPath(directory, header.segmentNumber);
     let made: DiskFile | undefined;
+    const create: Step = (next) => {
+      removeUnfinished(disk, directory);
+      disk.createZeroed(temporary, header.capacityBytes, (error, file) => {
+        made = file;
+        next(error);
+      });
+    };
+    // Recovery tells a torn write by what is not zero behind the last batch: a new nonce is not enough.
+    const reuse: Step = (next) => {
+      made = disk.openSync(temporary, { create: false });
+      writeZeros(made, made.sizeSync(), next);
+    };
     const steps: Step[] = [
-      (next) => {
-        removeUnfinished(disk, directory);
-        disk.createZeroed(temporary, header.capacityBytes, (error, file) => {
-          made = file;
-          next(error);
-        });
-      },
+      spare === undefined ? create : reuse,
       (next) => defined(made, 'new segment').write(0, [encodeSegmentHeader(header)], next),
       (next) => defined(made, 'new segment').sync(next),
       (next) => {
@@ -234,9 +290,9 @@ export class SegmentPool {
       }
       try {
         made?.closeSync();
-        removeUnfinished(disk, directory);
+        if (disk.existsSync(temporary)) disk.removeSync(temporary);
       } catch {
-        // What matters is the first failure. A file that stays behind is removed before the next try.
+        // What matters is the first failure. A file that stays behind is removed by the next try or start.
       }
       done(diskFailure('preparation of', path, 0, error), undefined);
     });

@@ -31,6 +31,8 @@ export interface WalOptions extends SegmentOptions {
   readonly report: Report<StorageEvent>;
   /** `isOverQuota` is true from this size of the log on. */
   readonly quotaBytes: number;
+  /** Segments that were cut off and wait to be used again, at most. */
+  readonly sparesMax: number;
   /** Payload, with 64 bytes of overhead for each entry, of the entries that `openWal` hands over at most. */
   readonly recentEntriesBytesMax: number;
   /** Applied index of the store: the log must reach it, else it is damaged. */
@@ -172,6 +174,11 @@ export class Wal {
     return this.logBytes >= this.options.quotaBytes || this.writer.isShortOfSpace;
   }
 
+  /** Bytes of segments that were cut off and wait to be used again. The log gives them up when it is told. */
+  get spareBytes(): number {
+    return this.writer.pool.spareBytes;
+  }
+
   get stats(): WalStats {
     return this.writer.stats;
   }
@@ -232,6 +239,11 @@ export class Wal {
   sealedThrough(bytesToKeep: number): LogIndex | undefined {
     const index = this.writer.sealed.throughFor(this.logBytes - bytesToKeep);
     return index !== undefined && index > this.index.baseIndex ? index : undefined;
+  }
+
+  /** While room on the disk is scarce, the log keeps no spares for later. */
+  noteRoom(isScarce: boolean): void {
+    if (!this.closing) this.writer.pool.noteRoom(isScarce);
   }
 
   /** Writes what was appended, then closes all files. `done` gets the failure if there was or is one. */

@@ -59,8 +59,8 @@ export class WalWriter {
   readonly stats = { syncs: 0, bytesWritten: 0, entriesWritten: 0, syncTimes: new Durations() };
   readonly index: WalIndex;
   readonly sealed: SealedSegments;
+  readonly pool: SegmentPool;
   private readonly options: WriterOptions;
-  private readonly pool: SegmentPool;
   private readonly encoder = new BatchEncoder();
   /** Undefined between the end of one segment and the first batch of the next. */
   private active: Segment | undefined;
@@ -91,9 +91,9 @@ export class WalWriter {
     this.commitIndex = scanned.hardState.commitIndex;
     this.lastHoldsUnits = !scanned.lastBatchEmpty;
     const fail = (error: Error): void => this.fail(error);
-    this.sealed = new SealedSegments(options.disk, options.directory, scanned.sealed, fail);
     const nextNumber = (scanned.ready.at(-1) ?? scanned.active).number + 1;
     this.pool = new SegmentPool({ ...options, onFailure: fail }, scanned.ready, nextNumber);
+    this.sealed = new SealedSegments(options.disk, options.directory, scanned.sealed, this.pool, fail);
     this.pool.fill();
   }
 
@@ -223,7 +223,15 @@ export class WalWriter {
     this.lastHoldsUnits = false;
     this.write(active, this.commitIndex, true, () => {
       const { number, path, seed } = active;
-      this.sealed.push({ number, path, bytes: this.offset, seed, lastIndex: this.index.lastIndex });
+      const fileBytes = Math.max(active.capacityBytes, this.offset);
+      this.sealed.push({
+        number,
+        path,
+        bytes: this.offset,
+        fileBytes,
+        seed,
+        lastIndex: this.index.lastIndex,
+      });
       this.active = undefined;
       active.file.closeSync();
       this.options.onSealed();

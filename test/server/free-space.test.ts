@@ -1,0 +1,42 @@
+// The spare segments of the log in the account of a node's disk.
+
+import { expect, test } from 'vitest';
+import { mebibyte } from '../../src/base/settings.js';
+import { defaultNodeConfig } from '../../src/server/config/node-config.js';
+import type { ServerEnv } from '../../src/server/events.js';
+import { FreeSpace } from '../../src/server/space/free-space.js';
+import { sparesMaxOf } from '../../src/server/space/log-retention.js';
+
+const { segmentBytes } = defaultNodeConfig.wal;
+
+test.each([
+  { free: 8, spares: 3, isScarce: false, isLow: false },
+  { free: 7, spares: 3, isScarce: true, isLow: false },
+  { free: 1, spares: 3, isScarce: true, isLow: false },
+  { free: 1, spares: 2, isScarce: true, isLow: true },
+])('spares count as free, and go long before the disk is low: %j', ({ free, spares, isScarce, isLow }) => {
+  const told: boolean[] = [];
+  const env = {
+    clock: { nowMs: () => 0 },
+    disk: {
+      freeBytes: (done: (error: undefined, bytes: number) => void) => done(undefined, free * segmentBytes),
+    },
+    report: () => undefined,
+  };
+  const wal = {
+    isOverQuota: false,
+    logBytes: 0,
+    spareBytes: spares * segmentBytes,
+    noteRoom: (scarce: boolean) => void told.push(scarce),
+  };
+  const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
+  space.check();
+  expect(told).toEqual([isScarce]);
+  expect(space.claimHandOver()).toBe(isLow);
+});
+
+test('the log keeps as many spares as a cut takes, and one more', () => {
+  expect(sparesMaxOf(defaultNodeConfig)).toBe(3);
+  const wal = { ...defaultNodeConfig.wal, segmentBytes: 16 * mebibyte };
+  expect(sparesMaxOf({ ...defaultNodeConfig, wal })).toBe(9);
+});
