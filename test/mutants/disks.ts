@@ -268,7 +268,10 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       { file: segments, find: 'writeZeros(made, made.sizeSync(), next);', replace: 'next(undefined);' },
     ],
-    test: { file: spares, name: 'leave a whole log and no old batch in it' },
+    test: {
+      file: spares,
+      name: 'leave a whole log and no old batch in it, at whatever operation the power fails',
+    },
   },
   {
     id: 'D9b',
@@ -279,10 +282,14 @@ export const diskMutants: readonly Mutant[] = [
         file: segments,
         find: '        disk.renameSync(temporary, path);\n        disk.syncD',
         replace:
-          '        made?.writeSync(segmentHeaderBytes, Buffer.alloc(header.capacityBytes - segmentHeaderBytes));\n        disk.renameSync(temporary, path);\n        disk.syncD',
+          '        if (made !== undefined) zeroFill(made, segmentHeaderBytes, header.capacityBytes);\n' +
+          '        disk.renameSync(temporary, path);\n        disk.syncD',
       },
     ],
-    test: { file: spares, name: 'leave a whole log and no old batch in it' },
+    test: {
+      file: spares,
+      name: 'leave a whole log and no old batch in it, at whatever operation the power fails',
+    },
   },
   {
     id: 'D9c',
@@ -292,7 +299,8 @@ export const diskMutants: readonly Mutant[] = [
         file: sealed,
         find: '      this.disk.syncDirectory(this.directory, removed);',
         replace:
-          '      if (spare !== undefined) removed(undefined);\n      else this.disk.syncDirectory(this.directory, removed);',
+          '      if (spare !== undefined) removed(undefined);\n' +
+          '      else this.disk.syncDirectory(this.directory, removed);',
       },
     ],
     test: { file: spares, name: 'are not zeroed while a crash could bring back their old name' },
@@ -309,7 +317,7 @@ export const diskMutants: readonly Mutant[] = [
       },
       { file: reader, find: 'this.request.firstIndex <= this.index.baseIndex;', replace: 'false;' },
     ],
-    test: { file: spares, name: 'give a read that is under way in them nothing' },
+    test: { file: spares, name: 'give a read that is under way in them nothing, and no error' },
   },
   {
     id: 'D9e',
@@ -321,6 +329,6 @@ export const diskMutants: readonly Mutant[] = [
     id: 'D9f',
     name: 'a log that is short of segments on a full disk deletes those that it cuts off',
     edits: [{ file: segments, find: ', readySegments - this.ready.length)', replace: ', 0)' }],
-    test: { file: spares, name: 'let the log go on at once' },
+    test: { file: spares, name: 'let the log go on at once, on a disk that takes no new file' },
   },
 ];
