@@ -63,6 +63,11 @@ export class KnownKeys {
     this.ring = new Ring(Math.min(bytesMax, firstBytesMax));
   }
 
+  /** Of the index, and of the part of the ring that records have reached. */
+  get usedBytes(): number {
+    return this.ring.usedBytes;
+  }
+
   get(key: ByteString): Head | undefined {
     const { ring } = this;
     const at = ring.find(key);
@@ -136,6 +141,10 @@ class Ring {
     this.buckets = Math.max(1, Math.floor(bytes / bytesPerBucket));
     this.slots = new Int32Array(this.buckets * bucketWords);
     this.records = Buffer.allocUnsafeSlow(Math.max(0, bytes - this.slots.byteLength));
+  }
+
+  get usedBytes(): number {
+    return this.slots.byteLength + Math.max(this.next, this.end);
   }
 
   /** Whether a key that is not here may have a place. */

@@ -76,6 +76,11 @@ export class Layers {
     return this.neededBefore.length;
   }
 
+  /** Bytes in memory: of the cache of keys, and, estimated, of all layers. */
+  get memoryBytes(): Record<'keys' | 'groups', number> {
+    return { keys: this.keys.usedBytes, groups: this.layers.reduce((sum, { bytes }) => sum + bytes, 0) };
+  }
+
   /** Adds a version or a tombstone to the active layer. */
   add(version: Version): void {
     this.activeLayer.add(version);

@@ -217,6 +217,11 @@ export class StateMachine {
     return this.tables.leases.nextDeadlineAt(nowMs);
   }
 
+  /** Bytes in memory: of the cache of keys, and, estimated, of the keys and values in all groups. */
+  get memoryBytes(): Record<'keys' | 'groups', number> {
+    return this.layers.memoryBytes;
+  }
+
   /** Estimated bytes of the group that `freeze` would return now. */
   get activeBytes(): number {
     return this.layers.active.bytes + this.tables.groupBytes;

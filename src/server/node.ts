@@ -26,6 +26,7 @@ import type { ClusterView } from './life/cluster-view.js';
 import { removedError } from './life/identity.js';
 import { Life } from './life/life.js';
 import { storeOf } from './life/standing.js';
+import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { Dialing } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
@@ -71,6 +72,13 @@ export interface NodeGauges {
   readonly watches: Readonly<Record<'live' | 'behind', number>>;
   /** Bytes by what they wait in. */
   readonly queuedBytes: Readonly<Record<'proposals' | 'answers' | 'peers', number>>;
+}
+
+/** The budget of memory, and by part what may be used of it and what is. */
+export interface MemoryFigures {
+  readonly budgetBytes: number;
+  readonly bytesMax: Readonly<Record<MemoryPart, number>>;
+  readonly usedBytes: Readonly<Record<MemoryPart, number>>;
 }
 
 type Phase = 'started' | 'stopping' | 'stopped';
@@ -206,6 +214,16 @@ export class ServerNode {
       leaseReads: this.leaseReads,
       watches: this.replica?.watches.figures ?? { live: 0, behind: 0 },
       queuedBytes: { proposals: writeBytes, answers: this.clients.waitingBytes, peers: peerBytes },
+    };
+  }
+
+  get memoryFigures(): MemoryFigures {
+    const { config } = this.options;
+    const ofState = this.stateMachine?.memoryBytes ?? { keys: 0, groups: 0 };
+    return {
+      budgetBytes: config.memory.budgetBytes,
+      bytesMax: partBytesMax(config),
+      usedBytes: { ...ofState, entries: this.raft?.cacheBytes ?? 0 },
     };
   }
 

@@ -36,6 +36,19 @@ test('keys in use stay while others come and go', () => {
   }
 });
 
+test('it says how much it uses: more with each key, and never more than it may', () => {
+  const known = new KnownKeys(1_000_000);
+  const usedAfter = (keys: readonly string[]): number => {
+    for (const key of keys) read(known, key, new Uint8Array(1_000));
+    return known.usedBytes;
+  };
+  const before = usedAfter(names(200, 'first'));
+  expect(before).toBeLessThan(400_000);
+  expect(usedAfter(names(200, 'second')) - before).toBeGreaterThan(200_000);
+  expect(usedAfter(names(2_000, 'third'))).toBeGreaterThan(990_000);
+  expect(known.usedBytes).toBeLessThanOrEqual(1_000_000);
+});
+
 test('of more keys than there is room for, asked for in turn, some are there', () => {
   const known = new KnownKeys(100_000);
   const keys = names(1_800, 'key');

@@ -97,4 +97,15 @@ export const memoryMutants: readonly Mutant[] = [
       name: 'what was read stays as it is when its block is used again',
     },
   },
+  {
+    id: 'C9',
+    name: 'parts that are set may take more than the budget of memory',
+    edits: [
+      { file: 'server/config/memory-budget.ts', find: 'sumBytes > bounds.budgetBytes', replace: 'false' },
+    ],
+    test: {
+      file: 'test/server/memory-budget.test.ts',
+      name: 'is never exceeded, and is refused only where the parts cannot fit',
+    },
+  },
 ];

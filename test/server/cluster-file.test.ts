@@ -82,7 +82,9 @@ describe('cluster file', () => {
 
   test('every setting that it names is taken', () => {
     const lowest = Object.entries(nodeSettings).map(([group, settings]) => {
-      const values = Object.entries(settings).map(([name, { default: preset }]) => [name, preset + 1]);
+      // The budget has to hold what its parts get more.
+      const more = group === 'memory' ? 6 : 1;
+      const values = Object.entries(settings).map(([name, { default: preset }]) => [name, preset + more]);
       return [group, Object.fromEntries(values)] as const;
     });
     const file = { members, leaderLease: true, ...Object.fromEntries(lowest) };

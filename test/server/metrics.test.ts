@@ -35,7 +35,12 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, entrance?:
     formatLevelMax: 1,
   });
   const snapshotFigures = { bytesSent: 0, bytesReceived: 0 };
-  const node = { events: new EventCounts(), snapshotFigures, gauges, status, ...parts };
+  const memoryFigures = {
+    budgetBytes: 9,
+    bytesMax: { keys: 5, groups: 4 },
+    usedBytes: { keys: 2, groups: 1 },
+  };
+  const node = { events: new EventCounts(), snapshotFigures, memoryFigures, gauges, status, ...parts };
   const { clock, timers } = time;
   return new Metrics({
     node: node as unknown as ServerNode,
@@ -51,6 +56,17 @@ const linesOf = (text: string): string[] =>
   text.split('\n').filter((line) => /^kvorum_(snapshots|is_)/.test(line));
 
 describe('the metrics', () => {
+  it('say what the budget of memory is, and what its parts may take and hold', async () => {
+    const lines = (await metricsOf({}).text()).split('\n');
+    expect(lines.filter((line) => line.startsWith('kvorum_memory_'))).toEqual([
+      'kvorum_memory_budget_bytes 9',
+      'kvorum_memory_part_max_bytes{part="keys"} 5',
+      'kvorum_memory_part_max_bytes{part="groups"} 4',
+      'kvorum_memory_part_used_bytes{part="keys"} 2',
+      'kvorum_memory_part_used_bytes{part="groups"} 1',
+    ]);
+  });
+
   it('say what was sent and received in snapshots, and whether the node catches up', async () => {
     let state = 'running';
     const snapshotFigures = { bytesSent: 300, bytesReceived: 40 };

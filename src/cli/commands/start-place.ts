@@ -28,6 +28,8 @@ export interface PlaceFlags extends JoinFlags {
   readonly address?: string;
   readonly dataDir?: string;
   readonly restore?: string;
+  /** Bytes. */
+  readonly memoryBudget?: number;
 }
 
 export interface StartPlace {
@@ -55,7 +57,8 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
   }
   const { loadClusterFile, parseClusterConfig } = await import('../../server/config/cluster-file.js');
   const readCluster = (): ClusterConfig => {
-    const fromFile = flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster);
+    const fromFile =
+      flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster, flags.memoryBudget);
     const listed = fromFile?.members.find(({ nodeId }) => nodeId === name)?.address;
     if (flags.restore !== undefined && listed === undefined) {
       // Each node that names itself could be the first of its own list.
@@ -65,8 +68,11 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
     const address = flags.address ?? told;
     if (fromFile !== undefined && address === listed) return fromFile;
     if (address === undefined) throw new UsageError(withoutAddress(name, flags));
-    const own = parseClusterConfig({ members: [{ id: name, address }] }, '--address');
-    if (fromFile === undefined) return own;
+    const members = [{ id: name, address }];
+    const own = parseClusterConfig({ members }, '--address');
+    if (fromFile === undefined) {
+      return parseClusterConfig({ members, memory: { budgetBytes: flags.memoryBudget } }, '--memory-budget');
+    }
     const others = fromFile.members.filter(({ nodeId }) => nodeId !== name);
     return { ...fromFile, members: [...others, ...own.members] };
   };

@@ -9,6 +9,7 @@ import { steadyHeapGrowth } from '../../server/space/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/space/open-files.js';
 import { visible } from '../terminal/escapes.js';
 import { exitCodeOf, exitCodes, UsageError } from '../terminal/exit-codes.js';
+import { parseSize } from '../terminal/options.js';
 import { endProcess, say } from '../terminal/output.js';
 import { followJoin, placeOf, type PlaceFlags } from './start-place.js';
 
@@ -88,6 +89,7 @@ export function addStartCommand(program: Command): void {
         'KVORUM_INSECURE',
       ),
     )
+    .addOption(memoryBudgetOption())
     .addOption(
       new Option('--log-level <level>', 'how much is logged to stderr')
         .env('KVORUM_LOG_LEVEL')
@@ -96,6 +98,11 @@ export function addStartCommand(program: Command): void {
     )
     .addOption(new Option('--chaos-folder <folder>').hideHelp())
     .action(runStart);
+}
+
+function memoryBudgetOption(): Option {
+  const words = 'for data kept in memory, such as 1GiB (default: "memory" of the cluster file, else 112MiB)';
+  return new Option('--memory-budget <size>', words).env('KVORUM_MEMORY_BUDGET').argParser(parseSize);
 }
 
 async function runStart(flags: StartFlags): Promise<void> {

@@ -153,6 +153,21 @@ export function parseDuration(text: string): number {
   return milliseconds;
 }
 
+const unitsBytes = new Map([
+  ['MB', 1e6],
+  ['GB', 1e9],
+  ['MiB', 2 ** 20],
+  ['GiB', 2 ** 30],
+]);
+
+/** `512MiB`, `1.5GB` as whole bytes. */
+export function parseSize(text: string): number {
+  const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(\w+)$/.exec(text) ?? [];
+  const bytes = Math.round(Number(number) * (unitsBytes.get(unit) ?? Number.NaN));
+  if (bytes > 0) return bytes;
+  throw new InvalidArgumentError('It must be a number with its unit (MiB, GiB, MB or GB), such as 512MiB.');
+}
+
 /** A parser for whole numbers from `least` to `most`. */
 export function integerParser(
   least: number,

@@ -14,6 +14,7 @@ import type { Member } from '../../wire/clients/answers.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressFault } from './address.js';
 import { membersMax } from './members.js';
+import { divideMemory } from './memory-budget.js';
 import {
   defaultNodeConfig,
   nodeSettings,
@@ -54,6 +55,7 @@ const groups = {
   store: fieldsOf(nodeSettings.store).optional(),
   history: fieldsOf(nodeSettings.history).optional(),
   snapshot: fieldsOf(nodeSettings.snapshot).optional(),
+  memory: fieldsOf(nodeSettings.memory).optional(),
 } satisfies Record<SettingGroup, z.ZodType>;
 
 const address = z.string().superRefine((text, context) => {
@@ -136,9 +138,10 @@ function withArticle(noun: string): string {
 
 /**
  * Reads and checks a cluster file, in UTF-8 or UTF-16 and with whatever ends of lines an editor gave it.
- * Throws `CONFIG` naming the file and the field or the place.
+ * `memoryBudgetBytes`: of `--memory-budget`, in place of the file's. Throws `CONFIG` naming the file and the
+ * field or the place.
  */
-export function loadClusterFile(path: string): ClusterConfig {
+export function loadClusterFile(path: string, memoryBudgetBytes?: number): ClusterConfig {
   let bytes: Uint8Array;
   try {
     bytes = readFileSync(path);
@@ -161,20 +164,20 @@ export function loadClusterFile(path: string): ClusterConfig {
       cause,
     });
   }
-  const config = parseClusterConfig(json, path);
+  const config = parseClusterConfig(json, path, memoryBudgetBytes);
   if (config.tls === undefined) return config;
   return { ...config, tls: { ...config.tls, folder: resolve(dirname(path), config.tls.folder) } };
 }
 
 /** As `loadClusterFile`, from a value; `source` names it in errors. */
-export function parseClusterConfig(json: unknown, source: string): ClusterConfig {
+export function parseClusterConfig(json: unknown, source: string, memoryBudgetBytes?: number): ClusterConfig {
   const parsed = clusterFile.safeParse(json, { error: describeIssue });
   if (!parsed.success) {
     const issue = parsed.error.issues[0];
     const field = issue === undefined || issue.path.length === 0 ? 'the file' : issue.path.join('.');
     throw new KvorumError('CONFIG', `${source}: ${field} ${issue?.message ?? 'is no cluster file'}`);
   }
-  const { members, leaderLease, raft, wal, limits, store, history, snapshot } = parsed.data;
+  const { members } = parsed.data;
   for (const name of ['id', 'address'] as const) {
     const seen = new Map<string, number>();
     members.forEach((member, position) => {
@@ -188,24 +191,13 @@ export function parseClusterConfig(json: unknown, source: string): ClusterConfig
       seen.set(member[name], position);
     });
   }
-  const walConfig = { ...defaultNodeConfig.wal, ...wal };
-  const logBytesMax = Math.min(defaultNodeConfig.snapshot.logBytesMax, Math.floor(walConfig.quotaBytes / 2));
-  const node: NodeConfig = {
-    ...defaultNodeConfig,
-    raft: { ...defaultNodeConfig.raft, ...raft },
-    wal: walConfig,
-    limits: { ...defaultNodeConfig.limits, ...limits },
-    store: { ...defaultNodeConfig.store, ...store },
-    history: { ...defaultNodeConfig.history, ...history },
-    // A log that is cut only beyond its quota would refuse writes for ever.
-    snapshot: { ...defaultNodeConfig.snapshot, logBytesMax, ...snapshot },
-    leaderLease: leaderLease ?? defaultNodeConfig.leaderLease,
-  };
+  let node: NodeConfig;
   try {
-    validateNodeConfig(node);
+    node = nodeConfigOf(parsed.data, memoryBudgetBytes);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    throw new KvorumError('CONFIG', `${source}: ${error.message}`);
+    const flag = memoryBudgetBytes === undefined ? '' : ' with --memory-budget';
+    throw new KvorumError('CONFIG', `${source}${flag}: ${error.message}`);
   }
   const given = (field: 'listen' | 'health'): ReadonlyMap<NodeId, string> =>
     new Map(members.flatMap((member) => (member[field] === undefined ? [] : [[member.id, member[field]]])));
@@ -217,6 +209,33 @@ export function parseClusterConfig(json: unknown, source: string): ClusterConfig
     node,
     tls: tlsOf(parsed.data, source),
   };
+}
+
+/** Each setting as the file says it, as follows from others, or by default. Throws `CONFIG`. */
+function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: number | undefined): NodeConfig {
+  const { leaderLease, raft, wal, limits, store, history, snapshot, memory } = file;
+  const walConfig = { ...defaultNodeConfig.wal, ...wal };
+  const logBytesMax = Math.min(defaultNodeConfig.snapshot.logBytesMax, Math.floor(walConfig.quotaBytes / 2));
+  const { budgetBytes, cacheBytesMax, groupBytesMax, entryCacheBytesMax } = divideMemory({
+    budgetBytes: memoryBudgetBytes ?? memory?.budgetBytes,
+    cacheBytesMax: store?.cacheBytesMax,
+    groupBytesMax: store?.groupBytesMax,
+    entryCacheBytesMax: raft?.entryCacheBytesMax,
+  });
+  const node: NodeConfig = {
+    ...defaultNodeConfig,
+    raft: { ...defaultNodeConfig.raft, ...raft, entryCacheBytesMax },
+    wal: walConfig,
+    limits: { ...defaultNodeConfig.limits, ...limits },
+    store: { ...defaultNodeConfig.store, ...store, cacheBytesMax, groupBytesMax },
+    history: { ...defaultNodeConfig.history, ...history },
+    // A log that is cut only beyond its quota would refuse writes for ever.
+    snapshot: { ...defaultNodeConfig.snapshot, logBytesMax, ...snapshot },
+    memory: { budgetBytes },
+    leaderLease: leaderLease ?? defaultNodeConfig.leaderLease,
+  };
+  validateNodeConfig(node);
+  return node;
 }
 
 function tlsOf({ name, tls }: z.infer<typeof clusterFile>, source: string): TlsConfig | undefined {

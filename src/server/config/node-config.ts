@@ -103,6 +103,9 @@ const limitsSettings = {
   },
 } as const satisfies Settings;
 
+/** The active layer must not grow without bound while a batch is slow: at so many groups applying waits. */
+export const backlogGroups = 2;
+
 const storeSettings = {
   groupBytesMax: {
     default: 8 * mebibyte,
@@ -121,7 +124,8 @@ const storeSettings = {
   cacheBytesMax: {
     default: 48 * mebibyte,
     min: 1,
-    max: gibibyte,
+    // The cache finds its records by offsets of 31 bits.
+    max: 2 * gibibyte,
     unit: 'bytes',
     words: 'of keys in use, and their values, kept in memory',
   },
@@ -168,6 +172,17 @@ const snapshotSettings = {
   },
 } as const satisfies Settings;
 
+const memorySettings = {
+  budgetBytes: {
+    default: 112 * mebibyte,
+    min: 16 * mebibyte,
+    max: 8 * gibibyte,
+    unit: 'bytes',
+    words:
+      'of `store.cacheBytesMax`, four times `store.groupBytesMax` and `raft.entryCacheBytesMax` together',
+  },
+} as const satisfies Settings;
+
 /** What a cluster file may say, by group. */
 export const nodeSettings = {
   raft: raftSettings,
@@ -176,6 +191,7 @@ export const nodeSettings = {
   store: storeSettings,
   history: historySettings,
   snapshot: snapshotSettings,
+  memory: memorySettings,
 } as const satisfies Readonly<Record<string, Settings>>;
 
 export type SettingGroup = keyof typeof nodeSettings;
@@ -209,6 +225,7 @@ export const defaultNodeConfig: NodeConfig = {
   store: defaultsOf(nodeSettings.store),
   history: defaultsOf(nodeSettings.history),
   snapshot: defaultsOf(nodeSettings.snapshot),
+  memory: defaultsOf(nodeSettings.memory),
   leaderLease: false,
   sliceMs: sliceMs.default,
 };

@@ -5,11 +5,8 @@
 
 import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
-import type { NodeConfig } from '../config/node-config.js';
+import { backlogGroups, type NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
-
-/** The active layer must not grow without bound while a batch is slow: at so many groups applying waits. */
-const backlogGroups = 2;
 
 /**
  * Between two removals others have twice as long as the last one took, and at least this: under full writes
