@@ -184,13 +184,17 @@ export type FrameTable<T extends Kinded> = {
   readonly [K in T['kind']]: Frame<Extract<T, { readonly kind: K }>>;
 };
 
-/** Encoder and decoder of a union of frames, found by kind and by number. */
-export interface FrameCodec<T extends Kinded> {
+/** Encoder of a union of frames, found by kind. */
+export interface FrameEncoder<T extends Kinded> {
   readonly encode: (frame: T) => WireFrame;
-  /** `undefined` when position 0 is not the number of a frame of the union. */
-  readonly decode: (positions: WireArray) => T | undefined;
   /** False for a frame that has only positions: then nothing was written. */
   readonly writeDirectly: (into: MessageWriter, frame: T) => boolean;
+}
+
+/** … and its decoder, which finds them by number. */
+export interface FrameCodec<T extends Kinded> extends FrameEncoder<T> {
+  /** `undefined` when position 0 is not the number of a frame of the union. */
+  readonly decode: (positions: WireArray) => T | undefined;
   /** `undefined` for what only `decode` can judge. */
   readonly readDirectly: (from: MessageReader) => T | undefined;
 }

@@ -11,11 +11,18 @@ const firstBytes = 65_536;
 const keptBytesMax = 3 * 1_048_576;
 /** A longer binary is copied once, into its message, and not into the buffer first. */
 const inlineBytesMax = 8_192;
+/** Up to this length a loop is done before a call of Node's own code has begun. */
+const shortBytesMax = 32;
+
+/** Writes the bytes of `source` into room that is known to be there. */
+type Write<Source> = (into: Buffer, at: number, source: Source) => void;
 
 /** A binary that is not in the buffer, and the position there that it stands before. */
 interface External {
   readonly at: number;
-  readonly value: Uint8Array;
+  readonly length: number;
+  readonly source: unknown;
+  readonly write: Write<never>;
 }
 
 export class MessageWriter {
@@ -113,15 +120,24 @@ export class MessageWriter {
 
   /** Its bytes must stay as they are until its message is taken. */
   binary(value: Uint8Array): void {
-    this.beginBinary(value.length);
     if (value.length > inlineBytesMax) {
-      this.external.push({ at: this.end, value });
-      this.externalBytes += value.length;
+      this.binaryOf(value, value.length, writeBytes);
       return;
     }
+    this.beginBinary(value.length);
     this.room(value.length);
     this.buffer.set(value, this.end);
     this.end += value.length;
+  }
+
+  /**
+   * A binary of `length` bytes that are nowhere else: `write` makes them in their message, when that is
+   * taken. `source` must stay as it is until then.
+   */
+  binaryOf<Source>(source: Source, length: number, write: Write<Source>): void {
+    this.beginBinary(length);
+    this.external.push({ at: this.end, length, source, write });
+    this.externalBytes += length;
   }
 
   byteString(value: ByteString): void {
@@ -133,19 +149,28 @@ export class MessageWriter {
   /** A part of the buffer with the binaries that stand in it, or at its end. */
   private joined(start: number, end: number): Uint8Array {
     const within = this.external.splice(0, this.external.findLastIndex(({ at }) => at <= end) + 1);
-    const withinBytes = within.reduce((bytes, { value }) => bytes + value.length, 0);
+    const withinBytes = within.reduce((bytes, { length }) => bytes + length, 0);
     this.externalBytes -= withinBytes;
     const message = pooledBytes(end - start + withinBytes);
     let from = start;
     let to = 0;
-    for (const { at, value } of within) {
-      to += this.buffer.copy(message, to, from, at);
-      message.set(value, to);
-      to += value.length;
+    for (const { at, length, source, write } of within) {
+      to += this.copy(message, to, from, at);
+      write(message, to, source as never);
+      to += length;
       from = at;
     }
-    this.buffer.copy(message, to, from, end);
+    this.copy(message, to, from, end);
     return message;
+  }
+
+  /** A part of the buffer; returns its length. */
+  private copy(message: Buffer, to: number, start: number, end: number): number {
+    const { buffer } = this;
+    const length = end - start;
+    if (length > shortBytesMax) return buffer.copy(message, to, start, end);
+    for (let i = 0; i < length; i++) message[to + i] = buffer[start + i] as number;
+    return length;
   }
 
   /** The header of so many bytes. */
@@ -171,4 +196,8 @@ export class MessageWriter {
     this.buffer.copy(larger, 0, 0, this.end);
     this.buffer = larger;
   }
+}
+
+function writeBytes(into: Buffer, at: number, value: Uint8Array): void {
+  into.set(value, at);
 }

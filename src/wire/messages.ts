@@ -3,7 +3,7 @@
 // positions: what is over a limit, or odd, always goes that way.
 
 import { decodeFrame, decodeFrames, packMessage, packMessages, unpackArray } from './codec.js';
-import type { FrameCodec, Kinded } from './frame.js';
+import type { FrameCodec, FrameEncoder, Kinded } from './frame.js';
 import { wireLimits } from './limits.js';
 import { MessageReader } from './message-reader.js';
 import { MessageWriter } from './message-writer.js';
@@ -16,7 +16,7 @@ const frameValuesMax = 16;
 const framesMax = Math.floor(wireLimits.elementsMax / frameValuesMax) - 1;
 
 /** One message of all frames. Throws `TOO_LARGE` over the limits of a message. */
-export function encodeMessage<T extends Kinded>(frames: readonly T[], codec: FrameCodec<T>): Uint8Array {
+export function encodeMessage<T extends Kinded>(frames: readonly T[], codec: FrameEncoder<T>): Uint8Array {
   const messages = writeMessages(frames, codec, wireLimits.messageBytesMax);
   const [message] = messages ?? [];
   return message !== undefined && messages?.length === 1 ? message : packMessage(frames.map(codec.encode));
@@ -59,7 +59,7 @@ export function openMessage<T extends Kinded>(
 /** `undefined` when a frame cannot be written directly, or one alone is over what receivers accept. */
 function writeMessages<T extends Kinded>(
   frames: readonly T[],
-  codec: FrameCodec<T>,
+  codec: FrameEncoder<T>,
   bytesMax: number,
 ): Uint8Array[] | undefined {
   const messages: Uint8Array[] = [];

@@ -2,11 +2,17 @@
 // receivers.
 
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
-import type { KeyRecord } from '../../src/kv/commands.js';
+import { describe, expect, it, vi } from 'vitest';
+import type { ClientCommand, KeyRecord } from '../../src/kv/commands.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { raftSettings } from '../../src/raft/config.js';
-import { decodeClientFrames, encodeClientFrames } from '../../src/wire/clients/request-codec.js';
+import {
+  decodeClientFrames,
+  encodeClientFrames,
+  encodeOutgoingFrames,
+  type OutgoingFrame,
+} from '../../src/wire/clients/request-codec.js';
+import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { decodePeerFrames, encodePeerFrames, encodePeerMessages } from '../../src/wire/peers/codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
@@ -18,7 +24,16 @@ import {
   encodeServerMessages,
 } from '../../src/wire/clients/answer-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
-import { clientFrame, errorOf, peerFrame, plain, runs, serverFrame } from './arbitraries.js';
+import {
+  clientCommand,
+  clientFrame,
+  clientFrameOf,
+  errorOf,
+  peerFrame,
+  plain,
+  runs,
+  serverFrame,
+} from './arbitraries.js';
 
 const { messageBytesMax, messageBytesTarget, elementsMax, pageRecordsMax } = wireLimits;
 
@@ -112,6 +127,55 @@ describe('round trips', () => {
       }),
       { numRuns: 40 },
     );
+  });
+});
+
+describe('a command that is written into its message', () => {
+  /** The same frame without the bytes of its command, and with them. */
+  type Pair = readonly [OutgoingFrame, ClientFrame];
+  const writeOf = (command: ClientCommand, requestId: number): Pair => {
+    const write = { kind: 'write', requestId, timeoutMs: 300 } as const;
+    return [
+      { ...command, ...write },
+      { ...write, command: encodeCommand(command) },
+    ];
+  };
+  const putOf = (value: Uint8Array): Pair => {
+    const session = {
+      sessionId: 's'.repeat(16),
+      createdClusterTimeMs: 1,
+      sequence: 2,
+      acknowledgedThrough: 1,
+    };
+    return writeOf({ kind: 'client', session, operation: { kind: 'put', key: 'k', value } }, 1);
+  };
+
+  it('gives the bytes of one that was encoded before, among gets and among any frames', () => {
+    const write = fc.oneof(
+      fc.tuple(clientCommand, fc.nat()).map(([command, id]) => writeOf(command as ClientCommand, id)),
+      fc.constantFrom(0, 200, 9_000, 70_000).map((length) => putOf(new Uint8Array(length).fill(7))),
+    );
+    const beside = (frames: fc.Arbitrary<ClientFrame>): fc.Arbitrary<Pair[]> => {
+      const other = frames.filter(({ kind }) => kind !== 'write').map((frame) => [frame, frame] as Pair);
+      return fc.array(fc.oneof(write, other), { maxLength: 20, size: 'max' });
+    };
+    fc.assert(
+      fc.property(fc.oneof(beside(clientFrameOf.get), beside(clientFrame)), (pairs) => {
+        const message = encodeOutgoingFrames(pairs.map(([outgoing]) => outgoing));
+        expect(Buffer.compare(message, encodeClientFrames(pairs.map(([, encoded]) => encoded)))).toBe(0);
+      }),
+      { numRuns: 100 },
+    );
+  });
+
+  it.each([10, 100_000])('has its value of %i bytes copied there and nowhere else', (length) => {
+    const value = new Uint8Array(length);
+    const [frame] = putOf(value);
+    const set = vi.spyOn(Object.getPrototypeOf(Uint8Array.prototype) as Uint8Array, 'set');
+    const message = encodeOutgoingFrames([frame, frame]);
+    const targets = set.mock.contexts.filter((_target, call) => set.mock.calls[call]?.[0] === value);
+    set.mockRestore();
+    expect(targets.map((target) => target === message)).toEqual([true, true]);
   });
 });
 

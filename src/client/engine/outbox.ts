@@ -3,9 +3,8 @@
 // was completed meanwhile is left out, because its caller was told that nothing of it is on its way. Frames
 // without a request are kept until they can leave. Bounded by the requests of a connection.
 
-import { encodeClientFrames } from '../../wire/clients/request-codec.js';
+import { encodeOutgoingFrames, type OutgoingFrame } from '../../wire/clients/request-codec.js';
 import { wireLimits } from '../../wire/limits.js';
-import type { ClientFrame } from '../../wire/clients/requests.js';
 import type { PendingRequest, SentRequest } from './pending-request.js';
 
 /** Values in a frame at most, itself included; see `wireLimits.elementsMax`. */
@@ -24,7 +23,7 @@ export interface OutboxEnds {
 export class Outbox {
   private readonly ends: OutboxEnds;
   // Three columns of one table.
-  private frames: ClientFrame[] = [];
+  private frames: OutgoingFrame[] = [];
   private requests: (PendingRequest | undefined)[] = [];
   private sizes: number[] = [];
   private totalBytes = 0;
@@ -42,7 +41,7 @@ export class Outbox {
   }
 
   /** `bytes`: of keys and values. `request`: the one that the frame stands for. */
-  add(frame: ClientFrame, request: PendingRequest | undefined, bytes: number): void {
+  add(frame: OutgoingFrame, request: PendingRequest | undefined, bytes: number): void {
     const size = bytes + frameOverheadBytes;
     this.frames.push(frame);
     this.requests.push(request);
@@ -62,7 +61,7 @@ export class Outbox {
       const full = bytes + next > wireLimits.messageBytesTarget || i - first >= framesPerMessageMax;
       if (full && i > first) {
         const batch = first === 0 && i === frames.length ? frames : frames.slice(first, i);
-        if (!this.ends.send(encodeClientFrames(batch))) {
+        if (!this.ends.send(encodeOutgoingFrames(batch))) {
           this.dropFirst(first);
           return false;
         }
@@ -107,7 +106,7 @@ export class Outbox {
     requests.forEach((request, index) => {
       const size = sizes[index] ?? 0;
       if (!keeps(request)) return;
-      this.frames.push(frames[index] as ClientFrame);
+      this.frames.push(frames[index] as OutgoingFrame);
       this.requests.push(request);
       this.sizes.push(size);
       this.totalBytes += size;

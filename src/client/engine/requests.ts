@@ -15,9 +15,9 @@ import type {
   TransactionOperation,
 } from '../../kv/commands.js';
 import { commandLevels, formatLevels, newestPartOf } from '../../kv/format-level.js';
-import { encodeCommand } from '../../wire/commands/command-codec.js';
 import { encodeTransaction, transactionBytes } from '../../wire/commands/transactions.js';
-import type { ChangeMemberRequest, ClientFrame, JoinRequest } from '../../wire/clients/requests.js';
+import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
+import type { ChangeMemberRequest, JoinRequest } from '../../wire/clients/requests.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import type {
   ChangesAnswer,
@@ -206,7 +206,7 @@ export type EngineDone = (result: EngineResult | KvorumError) => void;
  */
 export type Lane = 'write' | 'read' | 'status';
 
-export type RequestFrame = ClientFrame & { readonly requestId: number };
+export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 
 export interface RequestRule<Request extends EngineRequest> {
   readonly lane: Lane;
@@ -251,9 +251,7 @@ const writing = {
     stamp: SessionStamp | undefined,
   ): RequestFrame => {
     const session = defined(stamp, 'the stamp of a write that is sent');
-    const plain = { kind: 'client', session, operation } as const;
-    const command = encodeCommand(guard === undefined ? plain : { ...plain, guard });
-    return { kind: 'write', requestId, timeoutMs, command };
+    return { kind: 'write', requestId, timeoutMs, session, operation, guard };
   },
 } as const;
 

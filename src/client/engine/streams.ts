@@ -7,7 +7,7 @@
 import { assert, assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { wireLimits } from '../../wire/limits.js';
-import type { ClientFrame } from '../../wire/clients/requests.js';
+import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
 import type { StreamData, StreamEnd } from '../../wire/clients/answers.js';
 import { streamsMax } from './limits.js';
 import type { ReadFrom } from './requests.js';
@@ -44,7 +44,7 @@ export interface StreamHandle {
   close(): void;
 }
 
-type SendFrame = (frame: ClientFrame) => void;
+type SendFrame = (frame: OutgoingFrame) => void;
 
 class Stream implements StreamHandle {
   readonly streamId: number;
@@ -126,7 +126,7 @@ class Stream implements StreamHandle {
 
 export interface StreamTableEnds {
   nextRequestId(): number;
-  send(frame: ClientFrame): void;
+  send(frame: OutgoingFrame): void;
 }
 
 export class StreamTable {

@@ -105,21 +105,39 @@ export function encodeCommand(command: Command): Uint8Array {
     codec.write(bytes, command);
     return bytes;
   }
+  const bytes = pooledBytes(clientCommandBytes(command));
+  writeClientCommand(bytes, 0, command);
+  return bytes;
+}
+
+/** What the bytes of a client's command are made of. */
+export interface CommandParts extends Pick<ClientCommand, 'session' | 'operation'> {
+  readonly guard?: Guard | undefined;
+}
+
+/** How many bytes `writeClientCommand` writes. */
+export function clientCommandBytes({ operation, guard }: CommandParts): number {
+  return operationOffset(guard) + operationHeaderBytes + codecOf(operation.kind).size(operation);
+}
+
+/** As `encodeCommand`, into room that is known to be there. */
+export function writeClientCommand(bytes: Buffer, at: number, command: CommandParts): void {
   const { session, operation, guard } = command;
   const codec = codecOf(operation.kind);
-  const numberAt = operationAt + (guard === undefined ? 0 : guardBytes + guard.key.length);
-  const fieldsAt = numberAt + operationHeaderBytes;
-  const bytes = pooledBytes(fieldsAt + codec.size(operation));
-  bytes[0] = guard === undefined ? clientNumber : guardedNumber;
-  writeByteString(bytes, sessionIdAt, session.sessionId);
-  writeUint(bytes, createdAt, session.createdClusterTimeMs);
-  writeUint(bytes, sequenceAt, session.sequence);
-  writeUint(bytes, acknowledgedAt, session.acknowledgedThrough);
-  if (guard !== undefined) writeGuard(bytes, operationAt, guard);
+  const numberAt = at + operationOffset(guard);
+  bytes[at] = guard === undefined ? clientNumber : guardedNumber;
+  writeByteString(bytes, at + sessionIdAt, session.sessionId);
+  writeUint(bytes, at + createdAt, session.createdClusterTimeMs);
+  writeUint(bytes, at + sequenceAt, session.sequence);
+  writeUint(bytes, at + acknowledgedAt, session.acknowledgedThrough);
+  if (guard !== undefined) writeGuard(bytes, at + operationAt, guard);
   bytes[numberAt] = codec.number;
   bytes[numberAt + 1] = codec.flags(operation);
-  codec.write(bytes, fieldsAt, operation);
-  return bytes;
+  codec.write(bytes, numberAt + operationHeaderBytes, operation);
+}
+
+function operationOffset(guard: Guard | undefined): number {
+  return operationAt + (guard === undefined ? 0 : guardBytes + guard.key.length);
 }
 
 /**
