@@ -6,10 +6,16 @@ import * as check from './arguments.js';
 import type { EngineGet } from './engine/requests.js';
 import type { ReadOptions } from './options.js';
 
-/** Of every get: written out, where spreading `readOf` into it would make two objects field by field. */
+/** Of every get: one object, where `readOf` would make another. */
 export function getOf(key: ByteString, options: ReadOptions): EngineGet {
-  const { consistency, revision, minRevision, readFrom } = readOf(options);
-  return { kind: 'get', consistency, revision, minRevision, readFrom, key };
+  return {
+    kind: 'get',
+    consistency: check.consistencyOf(options.consistency),
+    revision: revisionOrNone(options.revision, 'revision'),
+    minRevision: revisionOrNone(options.minRevision, 'minRevision'),
+    readFrom: check.readFromOf(options.readFrom),
+    key,
+  };
 }
 
 /** The same by `readAt`. */
@@ -25,11 +31,14 @@ export function readAt(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
 }
 
 export function readOf(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
-  const { revision, minRevision } = options;
   return {
     consistency: check.consistencyOf(options.consistency),
-    revision: revision === undefined ? 0 : check.revisionOf(revision, 'revision', 1),
-    minRevision: minRevision === undefined ? 0 : check.revisionOf(minRevision, 'minRevision', 1),
+    revision: revisionOrNone(options.revision, 'revision'),
+    minRevision: revisionOrNone(options.minRevision, 'minRevision'),
     readFrom: check.readFromOf(options.readFrom),
   };
+}
+
+function revisionOrNone(given: Revision | undefined, name: string): Revision {
+  return given === undefined ? 0 : check.revisionOf(given, name, 1);
 }

@@ -420,8 +420,8 @@ function isBetter(
 ): boolean {
   if ((a === request.avoid) !== (b === request.avoid)) return b === request.avoid;
   if (a.isSuspect !== b.isSuspect) return b.isSuspect;
-  const [aMay, bMay] = [a.reads.mayAnswer(request, nowMs), b.reads.mayAnswer(request, nowMs)];
-  if (aMay !== bMay) return aMay;
+  const aMay = a.reads.mayAnswer(request, nowMs);
+  if (aMay !== b.reads.mayAnswer(request, nowMs)) return aMay;
   if (nearest && isFurther(b, a)) return true;
   if (nearest && isFurther(a, b)) return false;
   if (nearest && a.reads.share !== b.reads.share && sharesWith(a, b)) return a.reads.share < b.reads.share;

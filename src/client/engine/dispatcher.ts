@@ -23,6 +23,7 @@ export class Dispatcher {
   private readonly fail: (request: PendingRequest, error: KvorumError) => void;
   private readonly congestedAlarm: Alarm;
   private readonly suspension: Suspension;
+  private readonly deferredPump = (): void => this.pump();
   private isScheduled = false;
   private isStopped = false;
 
@@ -50,7 +51,7 @@ export class Dispatcher {
   schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
-    this.context.env.timers.defer(() => this.pump());
+    this.context.env.timers.defer(this.deferredPump);
   }
 
   stop(): void {

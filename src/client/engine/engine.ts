@@ -185,12 +185,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const asked = this.seen.bounding(request);
     const pending = createRequest(this, asked, this.context.env.clock.nowMs(), timeoutMs, done);
     const refusal = this.refusal(pending);
-    if (refusal !== undefined) {
-      pending.finish();
-      this.context.env.timers.defer(() => done(refusal));
-      return pending;
-    }
-    this.admit(pending);
+    if (refusal === undefined) this.admit(pending);
+    else this.turnAway(pending, refusal);
     return pending;
   }
 
@@ -283,6 +279,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       if (this.phase === 'running') connection.dial();
     }
     return undefined;
+  }
+
+  /** Apart from `submit`, where every call would pay for what the closure holds. */
+  private turnAway(request: PendingRequest, refusal: KvorumError): void {
+    request.finish();
+    this.context.env.timers.defer(() => request.done(refusal));
   }
 
   private admit(request: PendingRequest): void {

@@ -52,7 +52,7 @@ export class Outbox {
   /** Sends everything. False: the link takes no more; what waits then is still here. */
   flush(nowMs: number): boolean {
     if (this.frames.length === 0) return true;
-    this.retain((request) => request === undefined || request.state === 'sent');
+    this.retain(isWanted);
     const { frames, requests, sizes } = this;
     let first = 0;
     let bytes = 0;
@@ -103,13 +103,17 @@ export class Outbox {
     if (this.requests.every(keeps)) return;
     const { frames, requests, sizes } = this;
     this.clear();
-    requests.forEach((request, index) => {
+    for (const [index, request] of requests.entries()) {
       const size = sizes[index] ?? 0;
-      if (!keeps(request)) return;
+      if (!keeps(request)) continue;
       this.frames.push(frames[index] as OutgoingFrame);
       this.requests.push(request);
       this.sizes.push(size);
       this.totalBytes += size;
-    });
+    }
   }
+}
+
+function isWanted(request: PendingRequest | undefined): boolean {
+  return request === undefined || request.state === 'sent';
 }
