@@ -4,7 +4,6 @@
 
 import { KvorumError } from '../base/errors.js';
 import type { ClientEngine } from './engine/engine.js';
-import type { PendingRequest } from './engine/pending-request.js';
 import type { EngineDone, EngineRequest } from './engine/requests.js';
 
 /** What a signal ends. */
@@ -102,10 +101,10 @@ export function submitAbortable(
     done(new KvorumError('ABORTED', 'the call was aborted before it was sent', { cause }));
     return;
   }
-  let pending: PendingRequest | undefined = undefined;
+  let pending: Cancellable | undefined = undefined;
   const call = { cancel: (cause: unknown): void => pending?.cancel(cause) };
   listenTo(signal, call);
-  pending = engine.submit(request, timeoutMs, (result) => {
+  pending = engine.submitCancellable(request, timeoutMs, (result) => {
     stopListening(signal, call);
     done(result);
   });

@@ -4,7 +4,6 @@
 import { timeoutMsMax } from '../wire/limits.js';
 import { ClientEngine, type EngineOptions } from './engine/engine.js';
 import type { ClientEnv } from './engine/env.js';
-import type { PendingRequest } from './engine/pending-request.js';
 import type { EngineDone, EngineRequest } from './engine/requests.js';
 import { platform } from './links/platform.js';
 
@@ -19,12 +18,12 @@ export class IdleExitEngine extends ClientEngine {
     this.#whenDrained = whenDrained;
   }
 
-  override submit(request: EngineRequest, timeoutMs: number, done: EngineDone): PendingRequest {
+  protected override beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
     this.#begin();
-    return super.submit(request, timeoutMs, (result) => {
+    return (result) => {
       this.#end();
       done(result);
-    });
+    };
   }
 
   override beginWait(): void {

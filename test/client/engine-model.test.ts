@@ -43,10 +43,14 @@ function runSeed(seed: number): { harness: Harness; writes: Write[]; reads: Call
       }
       const value = `v${writes.length}`;
       const ifRevision = dice.chance(0.2) ? dice.integer(0, cluster.revision) : undefined;
-      const call = harness.submit(putRequest(`k${dice.integer(0, 3)}`, value, ifRevision), timeoutMs);
-      writes.push({ call, value });
-      if (dice.chance(0.05))
-        world.at(world.nowMs + dice.integer(0, 30), () => call.pending?.cancel('enough'));
+      const request = putRequest(`k${dice.integer(0, 3)}`, value, ifRevision);
+      if (dice.chance(0.05)) {
+        const call = harness.submitCancellable(request, timeoutMs);
+        writes.push({ call, value });
+        world.at(world.nowMs + dice.integer(0, 30), () => call.cancel('enough'));
+      } else {
+        writes.push({ call: harness.submit(request, timeoutMs), value });
+      }
     }
     hurt(harness, dice);
     world.run(dice.chance(0.1) ? dice.integer(1_000, 70_000) : dice.integer(0, 60));

@@ -505,16 +505,16 @@ describe('limits and giving up', () => {
 
   test('a call that is aborted says whether it may have taken effect, and the node is told', () => {
     const harness = new Harness();
-    const early = harness.put('a', 'a');
-    early.pending?.cancel('reason');
+    const early = harness.submitCancellable(putRequest('a', 'a'));
+    early.cancel('reason');
     expect(early.verdict).toBe('ABORTED none');
     expect(early.error.cause).toBe('reason');
     harness.put('b', 'b');
     harness.world.run(50);
-    const late = harness.put('c', 'c');
+    const late = harness.submitCancellable(putRequest('c', 'c'));
     harness.world.run(0.5);
-    late.pending?.cancel();
-    late.pending?.cancel();
+    late.cancel();
+    late.cancel();
     harness.world.run(50);
     expect(late.verdict).toBe('ABORTED unknown');
     expect(harness.cluster.effects.get('a')).toBeUndefined();

@@ -3,16 +3,15 @@
 // public client.
 
 import { KvorumError } from '../../src/base/errors.js';
+import type { Cancellable } from '../../src/client/abort-signals.js';
 import { ClientEngine } from '../../src/client/engine/engine.js';
 import type { ClientLimits } from '../../src/client/engine/limits.js';
-import type { PendingRequest } from '../../src/client/engine/pending-request.js';
 import type { EngineRequest, EngineResult } from '../../src/client/engine/requests.js';
 import { FakeCluster } from './fake-cluster.js';
 import { FakeWorld } from './fake-world.js';
 
 export class Call {
   readonly results: (EngineResult | KvorumError)[] = [];
-  pending: PendingRequest | undefined;
 
   get isDone(): boolean {
     return this.results.length > 0;
@@ -58,8 +57,14 @@ export class Harness {
 
   submit(request: EngineRequest, timeoutMs = 10_000): Call {
     const call = new Call();
-    call.pending = this.engine.submit(request, timeoutMs, (result) => call.results.push(result));
+    this.engine.submit(request, timeoutMs, (result) => call.results.push(result));
     return call;
+  }
+
+  submitCancellable(request: EngineRequest, timeoutMs = 10_000): Call & Cancellable {
+    const call = new Call();
+    const pending = this.engine.submitCancellable(request, timeoutMs, (result) => call.results.push(result));
+    return Object.assign(call, { cancel: (cause?: unknown) => pending.cancel(cause) });
   }
 
   put(key: string, value: string, timeoutMs?: number): Call {

@@ -13,6 +13,7 @@ import type { LaterMutant, Mutant } from './mutant.js';
 import { principalMutants } from './principals.js';
 import { readLevelMutants } from './read-levels.js';
 import { replicationMutants } from './replication.js';
+import { requestPoolMutants } from './request-pool.js';
 import { restoreMutants } from './restores.js';
 import { serviceMutants } from './services.js';
 import { snapshotMutants } from './snapshots.js';
@@ -27,6 +28,7 @@ export const mutants: readonly Mutant[] = [
   ...memoryMutants,
   ...serviceMutants,
   ...readLevelMutants,
+  ...requestPoolMutants,
   ...transactionMutants,
   ...compactionMutants,
   ...watchMutants,

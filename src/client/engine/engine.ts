@@ -19,6 +19,7 @@ import { elapsedMs, momentOf, type Moment } from './liveness.js';
 import { RequestQueues } from './request-queues.js';
 import {
   createRequest,
+  RequestPool,
   type PendingRequest,
   type RequestOwner,
   type SentRequest,
@@ -49,6 +50,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private readonly connections: Connections;
   private readonly sessions: Sessions;
   private readonly queues = new RequestQueues();
+  private readonly pool = new RequestPool(this);
   private readonly seen = new SeenRevision();
   /** Holds every request that is not completed, by its deadline. */
   private readonly deadlines: TimerQueue<PendingRequest>;
@@ -181,13 +183,26 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * Takes a request; `done` is called exactly once and not before this returns, within `timeoutMs` (1 ..
    * 2^31-1). The arguments have been checked: what is wrong with them is an answer of the node.
    */
-  submit(request: EngineRequest, timeoutMs: number, done: EngineDone): PendingRequest {
-    const asked = this.seen.bounding(request);
-    const pending = createRequest(this, asked, this.context.env.clock.nowMs(), timeoutMs, done);
-    const refusal = this.refusal(pending);
-    if (refusal === undefined) this.admit(pending);
-    else this.turnAway(pending, refusal);
+  submit(request: EngineRequest, timeoutMs: number, done: EngineDone): void {
+    const told = this.beginCall(request, done);
+    this.accept(this.pool.take(this.seen.bounding(request), this.nowMs(), timeoutMs, told));
+  }
+
+  /** As `submit`, for a caller who may give up: what it gets stands for this request for ever. */
+  submitCancellable(
+    request: EngineRequest,
+    timeoutMs: number,
+    done: EngineDone,
+  ): Pick<PendingRequest, 'cancel'> {
+    const told = this.beginCall(request, done);
+    const pending = createRequest(this, this.seen.bounding(request), this.nowMs(), timeoutMs, told);
+    this.accept(pending);
     return pending;
+  }
+
+  /** A caller waits for an answer. What this returns is called in place of `done`. */
+  protected beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
+    return done;
   }
 
   /**
@@ -281,7 +296,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return undefined;
   }
 
-  /** Apart from `submit`, where every call would pay for what the closure holds. */
+  private accept(request: PendingRequest): void {
+    const refusal = this.refusal(request);
+    if (refusal === undefined) this.admit(request);
+    else this.turnAway(request, refusal);
+  }
+
+  /** Apart from `accept`, where every call would pay for what the closure holds. */
   private turnAway(request: PendingRequest, refusal: KvorumError): void {
     request.finish();
     this.context.env.timers.defer(() => request.done(refusal));
@@ -391,6 +412,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     connection.reads.heard(request, false);
     this.seen.heard(answer);
     this.complete(request, 'judged', answer);
+    this.pool.giveBack(request);
   }
 
   /** A new leader: what the old one has may never be answered there, and what was refused need not wait. */

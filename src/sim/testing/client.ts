@@ -8,7 +8,6 @@ import { KvorumError } from '../../base/errors.js';
 import { KvorumClient } from '../../client/client.js';
 import { ClientEngine, type EngineOptions } from '../../client/engine/engine.js';
 import type { ClientEnv } from '../../client/engine/env.js';
-import type { PendingRequest } from '../../client/engine/pending-request.js';
 import type { EngineDone, EngineRequest } from '../../client/engine/requests.js';
 import { disposedError, type OpenCalls, type VirtualTime } from './time.js';
 
@@ -33,17 +32,17 @@ export class AwaitedEngine extends ClientEngine {
     this.around = around;
   }
 
-  override submit(request: EngineRequest, timeoutMs: number, done: EngineDone): PendingRequest {
+  protected override beginCall(request: EngineRequest, done: EngineDone): EngineDone {
     const { time, tell, isDisposed } = this.around;
     const asked = describeRequest(request);
     time.begin();
     tell(this.name, asked);
-    return super.submit(request, timeoutMs, (result) => {
+    return (result) => {
       time.end();
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
       tell(this.name, `  ${asked}: ${KvorumError.is(result) ? result.code : describeAnswer(result)}`);
       done(isGone ? closedWith(result) : result);
-    });
+    };
   }
 
   override beginWait(): void {
