@@ -391,8 +391,7 @@ export function consistencyOf(value: ConsistencyLevel | undefined): Consistency 
 }
 
 export function readFromOf(value: unknown): 'leader' | 'nearest' {
-  if (value === undefined || value === 'leader') return 'leader';
-  if (value === 'nearest') return 'nearest';
+  if (value === 'leader' || value === 'nearest') return value;
   throw invalid(`readFrom must be 'leader' or 'nearest', not ${shown(value)}`);
 }
 

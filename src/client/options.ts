@@ -113,7 +113,10 @@ export interface ReadOptions extends CallOptions {
    * more. Default: what this client has written or seen, for the weaker levels.
    */
   readonly minRevision?: Revision | undefined;
-  /** Which node is asked: the leader, or the one that answers fastest. Default `leader`. */
+  /**
+   * Which node is asked: the leader, or the one that answers fastest. Default: the leader, but for
+   * linearizable reads a follower as long as the client measures it to be clearly quicker.
+   */
   readonly readFrom?: 'leader' | 'nearest' | undefined;
 }
 

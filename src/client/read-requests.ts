@@ -3,7 +3,7 @@
 import type { ByteString } from '../base/bytes.js';
 import type { Revision } from '../kv/commands.js';
 import * as check from './arguments.js';
-import type { EngineGet } from './engine/requests.js';
+import type { EngineGet, ReadFrom } from './engine/requests.js';
 import type { ReadOptions } from './options.js';
 
 /** Of every get: one object, where `readOf` would make another. */
@@ -13,7 +13,7 @@ export function getOf(key: ByteString, options: ReadOptions): EngineGet {
     consistency: check.consistencyOf(options.consistency),
     revision: revisionOrNone(options.revision, 'revision'),
     minRevision: revisionOrNone(options.minRevision, 'minRevision'),
-    readFrom: check.readFromOf(options.readFrom),
+    readFrom: readFromOf(options),
     key,
   };
 }
@@ -27,7 +27,7 @@ export function getAt(key: ByteString, revision: Revision): EngineGet {
 /** Linearizable for revision 0, the newest; else whatever node has that revision may answer. */
 export function readAt(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
   const consistency = { kind: revision === 0 ? 'linearizable' : 'serializable' } as const;
-  return { consistency, revision, minRevision: revision, readFrom: 'leader' };
+  return { consistency, revision, minRevision: revision, readFrom: 'quickest' };
 }
 
 export function readOf(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
@@ -35,10 +35,14 @@ export function readOf(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
     consistency: check.consistencyOf(options.consistency),
     revision: revisionOrNone(options.revision, 'revision'),
     minRevision: revisionOrNone(options.minRevision, 'minRevision'),
-    readFrom: check.readFromOf(options.readFrom),
+    readFrom: readFromOf(options),
   };
 }
 
 function revisionOrNone(given: Revision | undefined, name: string): Revision {
   return given === undefined ? 0 : check.revisionOf(given, name, 1);
+}
+
+function readFromOf({ readFrom }: ReadOptions): ReadFrom {
+  return readFrom === undefined ? 'quickest' : check.readFromOf(readFrom);
 }

@@ -195,6 +195,8 @@ export class ClusterNode implements FakeNode {
   /** Receives and does not react: what arrives is handled when it thaws. */
   isFrozen = false;
   pageRecordsMax = 1_000;
+  /** What a get takes here, as for asking the leader. */
+  getMs = 0;
   /** What its hello says of the protocol. */
   versions: Partial<Versions> = {};
   /** Serves streams. */
@@ -315,7 +317,10 @@ export class ClusterNode implements FakeNode {
     const { requestId } = frame;
     const { revision, store } = this.cluster;
     if (frame.kind === 'get') {
-      this.answer(link, { kind: 'got', requestId, revision, record: store.get(frame.key) });
+      const { world } = this.cluster;
+      const got = { kind: 'got', requestId, revision, record: store.get(frame.key) } as const;
+      if (this.getMs === 0) this.answer(link, got);
+      else world.at(world.nowMs + this.getMs, () => this.answer(link, got));
       return;
     }
     const asOf = frame.revision === 0 ? revision : frame.revision;

@@ -1,4 +1,4 @@
-// Mutants of leader leases, and of what a client is promised by reads that ask nobody.
+// Mutants of leader leases, of what a client is promised by reads that ask nobody, and of whom it asks.
 
 import type { Mutant } from './mutant.js';
 
@@ -87,6 +87,14 @@ export const readLevelMutants: readonly Mutant[] = [
         find: 'this.options.clock.nowMs() - this.freshAsOfMs <=',
         replace: 'Math.min(0, -this.freshAsOfMs) <=',
       },
+    ],
+  },
+  {
+    id: 'V8',
+    name: 'a follower is tried with a read before it has answered its ping',
+    test: { file: 'test/client/read-route.test.ts', name: 'a node that has fallen silent is not tried' },
+    edits: [
+      { file: 'client/engine/liveness.ts', find: 'this.receivedAtMs > sinceMs', replace: 'sinceMs > 0' },
     ],
   },
 ];

@@ -139,6 +139,10 @@ export class Connection implements LinkOwner, RequestCarrier {
     return this.liveness.isSuspect;
   }
 
+  hasHeardSince(sinceMs: number): boolean {
+    return this.liveness.hasHeardSince(sinceMs);
+  }
+
   /** Dials now if it waits to dial. */
   dial(): void {
     if (this.state !== 'down' && this.state !== 'parked') return;
@@ -211,7 +215,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     return taken;
   }
 
-  /** Nobody else can be asked: finds out now whether the node is still there. */
+  /** Finds out now whether the node is still there, and how far away. */
   doubt(nowMs: number): void {
     if (this.state === 'ready') this.liveness.doubt(nowMs);
   }
@@ -360,7 +364,7 @@ export class Connection implements LinkOwner, RequestCarrier {
       case 'members':
       case 'memberChanged':
       case 'joined':
-        this.answered(frame);
+        this.answered(frame, nowMs);
         return;
       case 'streamData':
       case 'streamEnd':
@@ -371,7 +375,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     }
   }
 
-  private answered(frame: EngineResult | ErrorAnswer): void {
+  private answered(frame: EngineResult | ErrorAnswer, nowMs: number): void {
     const request = this.outstanding.get(frame.requestId);
     // Not waited for any more: given up, or taken to another node.
     if (request === undefined) return;
@@ -380,6 +384,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     }
     this.outstanding.delete(frame.requestId);
     if (!request.isWrite) this.readsOutstanding--;
+    if (frame.kind === 'got') this.reads.measure(request, nowMs);
     this.events.onAnswer(this, request, frame);
   }
 

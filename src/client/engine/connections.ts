@@ -10,6 +10,7 @@ import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
+import { isFurther, ReadRoute } from './read-standing.js';
 import type { StreamRequest } from './streams.js';
 import { Alarm } from './timer-queue.js';
 
@@ -28,6 +29,7 @@ export class Connections {
   private readonly endpointsOnly: boolean;
   /** At most `addressesMax`, one per address. */
   private readonly byAddress = new Map<string, Connection>();
+  private readonly route = new ReadRoute<Connection>(this.byAddress);
   /** As the node said that answered last; stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
   /** The ready connection to the leader. */
@@ -100,15 +102,11 @@ export class Connections {
     const { leader } = this;
     if (request.needsLeader) return leader?.hasRoom(nowMs) === true ? leader : undefined;
     const nearest = request.readFrom === 'nearest';
-    if (
-      !nearest &&
-      leader !== undefined &&
-      leader !== request.avoid &&
-      leader.reads.mayAnswer(request, nowMs) &&
-      leader.readsOutstanding < this.context.limits.leaderReadsMax &&
-      leader.hasRoom(nowMs)
-    ) {
-      return leader;
+    if (!nearest && leader !== undefined) {
+      const isFree = request.readFrom === 'quickest' && request.readsNewest;
+      const first = isFree ? this.route.first(request, leader, nowMs) : leader;
+      if (this.takesFirst(first, request, nowMs)) return first;
+      if (first !== leader && this.takesFirst(leader, request, nowMs)) return leader;
     }
     let best: Connection | undefined;
     for (const connection of this.byAddress.values()) {
@@ -119,6 +117,15 @@ export class Connections {
       for (const { reads } of this.byAddress.values()) reads.share >>>= 1;
     }
     return best;
+  }
+
+  private takesFirst(connection: Connection, request: PendingRequest, nowMs: number): boolean {
+    return (
+      connection !== request.avoid &&
+      connection.reads.mayAnswer(request, nowMs) &&
+      connection.readsOutstanding < this.context.limits.leaderReadsMax &&
+      connection.hasRoom(nowMs)
+    );
   }
 
   /** The connection for a new stream, or why there is none. */
@@ -335,6 +342,7 @@ export class Connections {
     const before = this.leaderConnection;
     this.leaderConnection = leaderId === undefined ? undefined : this.readyTo(leaderId);
     if (this.leaderConnection === before) return;
+    this.route.reset();
     if (this.leaderConnection === undefined) this.doubtAll(nowMs);
     this.onLeaderChange(this.leaderConnection);
   }
@@ -382,17 +390,6 @@ export class Connections {
   }
 }
 
-/**
- * Nodes whose latencies differ by less, or by less than this factor, are as near as each other, and share the
- * reads: latencies are measured seldom, and of a client that has just started they say little.
- */
-const nearMs = 10;
-const nearFactor = 2;
-
-function isFurther(a: Connection, b: Connection): boolean {
-  return a.latencyMs > b.latencyMs * nearFactor && a.latencyMs > b.latencyMs + nearMs;
-}
-
 /** Then all shares are halved: a node that was away has little to make up for. */
 const shareMax = 16_384;
 
@@ -422,8 +419,8 @@ function isBetter(
   if (a.isSuspect !== b.isSuspect) return b.isSuspect;
   const aMay = a.reads.mayAnswer(request, nowMs);
   if (aMay !== b.reads.mayAnswer(request, nowMs)) return aMay;
-  if (nearest && isFurther(b, a)) return true;
-  if (nearest && isFurther(a, b)) return false;
+  if (nearest && isFurther(b.latencyMs, a.latencyMs)) return true;
+  if (nearest && isFurther(a.latencyMs, b.latencyMs)) return false;
   if (nearest && a.reads.share !== b.reads.share && sharesWith(a, b)) return a.reads.share < b.reads.share;
   if (a.readsOutstanding !== b.readsOutstanding) return a.readsOutstanding < b.readsOutstanding;
   return nearest && a.latencyMs < b.latencyMs;

@@ -79,8 +79,8 @@ export interface ClientLimits {
   /** A cluster time learned longer ago than this is not used for a new session. Default 20,000. */
   readonly sessionTimeAgeMs: number;
   /**
-   * Linearizable reads outstanding on the leader's connection before further ones go to all nodes. Default
-   * 64.
+   * Linearizable reads outstanding on the leader's connection, or on that of a follower which is asked first,
+   * before further ones go to all nodes. Default 64.
    */
   readonly leaderReadsMax: number;
   /** Requests outstanding on one connection; more wait in the client. Default 4,096. */

@@ -49,6 +49,10 @@ export class Liveness {
     this.isSuspect = false;
   }
 
+  hasHeardSince(sinceMs: number): boolean {
+    return this.receivedAtMs > sinceMs;
+  }
+
   /** The time from ping to pong, of a pong that is heard now. */
   roundTripMs(nowMs: number): number | undefined {
     return this.pingedAtMs === undefined ? undefined : nowMs - this.pingedAtMs;
