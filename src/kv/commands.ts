@@ -19,15 +19,55 @@ export type LeaseId = number;
  */
 export type PrincipalName = ByteString;
 
-/** How a client's write is recognised however often it is sent (dissertation §6.3). */
-export interface SessionStamp {
-  readonly sessionId: SessionId;
-  /** Cluster time in milliseconds when the client drew the id, learned in the handshake. */
-  readonly createdClusterTimeMs: number;
+/** Where a write stands among those of its session. */
+interface Sequenced {
   /** From 1, one per write of the session; 1 opens the session. */
   readonly sequence: number;
   /** The client has the outcomes of all sequences up to this one. */
   readonly acknowledgedThrough: number;
+}
+
+/** Names the session by its id, which is always possible, and the only way to open it. */
+export interface IdStamp extends Sequenced {
+  readonly sessionId: SessionId;
+  /** Cluster time in milliseconds when the client drew the id, learned in the handshake. */
+  readonly createdClusterTimeMs: number;
+}
+
+/** Where the command stands that opened a session: tells it from all others that had or get its slot. */
+export interface Epoch {
+  /** Of the entry in the log. */
+  readonly epochIndex: number;
+  /** Of the command in the entry, from 0. */
+  readonly epochPosition: number;
+}
+
+/** What a session is given when it is opened, and its client is told. */
+export interface SessionSlot extends Epoch {
+  /** The lowest that was free, from 0. */
+  readonly slot: number;
+}
+
+/**
+ * A slot and whose it is. With the first 8 bytes of the session's id, as two signed words: a cluster that has
+ * lost entries uses their indexes again, and with them their epochs.
+ */
+export interface SlotClaim extends SessionSlot {
+  readonly firstIdWord: number;
+  readonly secondIdWord: number;
+}
+
+/** Names the session by its slot. Never with sequence 1. */
+export interface SlotStamp extends SlotClaim, Sequenced {}
+
+/**
+ * How a client's write is recognised however often it is sent (dissertation §6.3), and in whichever of the
+ * two ways each copy names its session.
+ */
+export type SessionStamp = IdStamp | SlotStamp;
+
+export function isBySlot(stamp: SessionStamp): stamp is SlotStamp {
+  return 'slot' in stamp;
 }
 
 export interface PutOperation {
@@ -361,6 +401,7 @@ export const kvLimits = {
   sessionLifeMs: 60_000,
   /** How far a session's creation time may lie ahead of the cluster time of the entry that would open it. */
   sessionAheadMsMax: 300_000,
+  /** Open sessions, and so the slots that there are. */
   sessionsMax: 10_000,
   /** Outcomes kept above acknowledgedThrough in one session; also how far sequences may run ahead of it. */
   sessionWindow: 4_096,

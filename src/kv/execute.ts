@@ -4,7 +4,14 @@
 // state's format level no effect. Source: dissertation §6.3.
 
 import { defined } from '../base/assert.js';
-import type { ClientCommand, ClientOperation, Command, CommandResult, LeaderCommand } from './commands.js';
+import type {
+  ClientCommand,
+  ClientOperation,
+  Command,
+  CommandResult,
+  Epoch,
+  LeaderCommand,
+} from './commands.js';
 import { newestPartOf, type CommandLevels } from './format-level.js';
 import { existingOf } from './operations/keys/condition.js';
 import { leaderCommandRules, operationRules } from './operations/index.js';
@@ -74,7 +81,10 @@ export class Executor {
       else isHeld = this.isGuardHeld(command);
       if (verdict === 'execute' && isHeld && !this.isLoaded(run, operation, rule)) return undefined;
     }
-    const session = sound ? sessions.enter(stamp, run.clusterTimeMs, verdict, run.principal) : undefined;
+    const epoch = stamp.sequence === 1 ? this.epochOf(run) : undefined;
+    const session = sound
+      ? sessions.enter(stamp, run.clusterTimeMs, verdict, run.principal, epoch)
+      : undefined;
     if (verdict === 'execute') {
       scope.change.begin(run);
       const known = defined(session, 'the session of a command that is executed');
@@ -121,6 +131,12 @@ export class Executor {
   /** By the state's level, never by what a header says: all replicas must come to the same verdict. */
   private isKnownTo(run: Run, kind: keyof CommandLevels): boolean {
     return this.scope.software.commandLevels[kind] <= run.formatLevel;
+  }
+
+  /** Of a session that the command at the position opens; `undefined`: sessions get no slots yet. */
+  private epochOf(run: Run): Epoch | undefined {
+    if (!this.isKnownTo(run, 'sessionSlot')) return undefined;
+    return { epochIndex: run.index, epochPosition: run.results.length };
   }
 
   /** Whether the lock that guards the command is held as it was when the command was made. */

@@ -15,11 +15,14 @@ export type LaterPart = 'putWithLease' | 'guard';
  */
 export type LevelledKind = ClientOperation['kind'] | LaterPart | Exclude<Command['kind'], 'client'>;
 
-/** `principal`: what the leader adds to a command. Below its level it adds none, and refuses nothing. */
-export type CommandLevels = Readonly<Record<LevelledKind | 'principal', number>>;
+/**
+ * `principal`: what the leader adds to a command. Below its level it adds none, and refuses nothing.
+ * `sessionSlot`: what a session is given when it is opened, and commands that name it by that.
+ */
+export type CommandLevels = Readonly<Record<LevelledKind | 'principal' | 'sessionSlot', number>>;
 
 /** The levels that this software reads and writes. */
-export const formatLevels = { min: 1, max: 5 } as const;
+export const formatLevels = { min: 1, max: 6 } as const;
 
 /**
  * Software of a lower level takes the members of the formation for those of all times. Entries about the
@@ -41,6 +44,7 @@ export const commandLevels: CommandLevels = {
   putWithLease: 3,
   guard: 3,
   principal: 4,
+  sessionSlot: 6,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,

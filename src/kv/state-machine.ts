@@ -7,7 +7,15 @@ import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 import { Change } from './change.js';
-import type { Command, CommandResult, KeyRecord, LeaseId, Revision } from './commands.js';
+import type {
+  Command,
+  CommandResult,
+  KeyRecord,
+  LeaseId,
+  Revision,
+  SessionId,
+  SessionSlot,
+} from './commands.js';
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
 import { Layers } from './layers.js';
@@ -300,6 +308,12 @@ export class StateMachine {
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     assert(this.run !== undefined, 'a range is provided but no entry is being applied');
     provideTo(this.run, range, records);
+  }
+
+  /** The slot of a session, for the answers to the entry that was applied last; `undefined`: it has none. */
+  slotOf(sessionId: SessionId): SessionSlot | undefined {
+    assert(this.run === undefined, 'a slot is asked for while an entry is applied in part');
+    return this.tables.sessions.slotOf(sessionId);
   }
 
   /** The current record of a key. */

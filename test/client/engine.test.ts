@@ -18,10 +18,8 @@ function node(harness: Harness, index: number): ClusterNode {
   return harness.cluster.nodes[index] as ClusterNode;
 }
 
-function writesReceived(harness: Harness, index: number): ReturnType<typeof decodeClientCommand>[] {
-  return node(harness, index)
-    .received.filter((frame) => frame.kind === 'write')
-    .map((frame) => decodeClientCommand(new Uint8Array(frame.command)));
+function writesReceived(harness: Harness, index: number): ClusterNode['writesById'] {
+  return node(harness, index).writesById;
 }
 
 function isPutOf(frame: ClientFrame, value: string): boolean {

@@ -2,9 +2,19 @@
 // may lead, and all that can go wrong between a client and it. Counts how often each write took effect. Has
 // no log and no replication: a commit is a delay that a change of leader may cut short.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { ByteString } from '../../src/base/bytes.js';
 import type { ErrorCode, Outcome } from '../../src/base/errors.js';
-import { kvLimits, type ClientCommand, type KeyRecord } from '../../src/kv/commands.js';
+import {
+  isBySlot,
+  kvLimits,
+  type ClientCommand,
+  type IdStamp,
+  type KeyRecord,
+  type SessionSlot,
+  type SessionStamp,
+} from '../../src/kv/commands.js';
+import { commandLevels } from '../../src/kv/format-level.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import type { ClientFrame, WriteRequest } from '../../src/wire/clients/requests.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
@@ -50,6 +60,8 @@ export class FakeCluster {
   readonly applied: ClientCommand[] = [];
   /** Asked before a request is served. */
   refuse: (node: ClusterNode, frame: ClientFrame) => Refusal | undefined = () => undefined;
+  /** Of the commands that opened sessions; the place of each is the index of its epoch. */
+  private readonly openings: IdStamp[] = [];
   private timeMs = 0;
   private timeAtMs: number;
   private log: Proposal[] = [];
@@ -108,15 +120,38 @@ export class FakeCluster {
       if (index < 0) return;
       this.log.splice(index, 1);
       const result = this.apply(proposal.command);
-      proposal.node.answer(proposal.link, writtenFrame(proposal.requestId, result, this, proposal.command));
+      const { node, link, requestId, command } = proposal;
+      const frame = writtenFrame(requestId, result, this, command);
+      const { session } = command;
+      if (frame.kind !== 'written' || isBySlot(session) || !node.knowsSlots) node.answer(link, frame);
+      else node.answer(link, { ...frame, sessionSlot: this.slotOf(session) });
     });
+  }
+
+  /** The same stamp by the id. Throws for a slot that no client was told so. */
+  byId(stamp: SessionStamp): IdStamp {
+    if (!isBySlot(stamp)) return stamp;
+    const { sequence, acknowledgedThrough, firstIdWord, secondIdWord, ...slot } = stamp;
+    const opening = this.openings[slot.epochIndex];
+    if (opening === undefined) throw new Error(`no session has the epoch ${slot.epochIndex}`);
+    const id = Buffer.from(opening.sessionId, 'latin1');
+    const isOwn = id.readInt32BE(0) === firstIdWord && id.readInt32BE(4) === secondIdWord;
+    if (!isOwn || !isDeepStrictEqual(slot, this.slotOf(opening)))
+      throw new Error('a write names a wrong slot');
+    return { ...opening, sequence, acknowledgedThrough };
+  }
+
+  private slotOf({ sessionId }: IdStamp): SessionSlot {
+    const epochIndex = this.openings.findLastIndex((opening) => opening.sessionId === sessionId);
+    return { slot: 7, epochIndex, epochPosition: 3 };
   }
 
   apply(command: ClientCommand): Result {
     this.applied.push(command);
     const nowMs = this.clusterTimeMs;
     for (const [id, session] of this.sessions) if (session.deadlineMs <= nowMs) this.sessions.delete(id);
-    const { sessionId, createdClusterTimeMs, sequence, acknowledgedThrough } = command.session;
+    const stamp = this.byId(command.session);
+    const { sessionId, createdClusterTimeMs, sequence, acknowledgedThrough } = stamp;
     let session = this.sessions.get(sessionId);
     const deadlineMs = Math.max(nowMs, createdClusterTimeMs) + kvLimits.sessionLifeMs;
     if (session === undefined) {
@@ -125,6 +160,7 @@ export class FakeCluster {
       }
       session = { acknowledgedThrough: 0, deadlineMs, closed: false, outcomes: new Map() };
       this.sessions.set(sessionId, session);
+      this.openings.push(stamp);
     }
     if (session.closed) return { code: 'SESSION_EXPIRED' };
     if (sequence <= session.acknowledgedThrough) return { code: 'STALE' };
@@ -213,6 +249,22 @@ export class ClusterNode implements FakeNode {
     this.cluster = cluster;
     this.nodeId = nodeId;
     this.address = address;
+  }
+
+  /** The commands that it has received. */
+  get writes(): ClientCommand[] {
+    return this.received
+      .filter((frame) => frame.kind === 'write')
+      .map((frame) => decodeClientCommand(new Uint8Array(frame.command)));
+  }
+
+  /** The same with the id of their session, however they named it. */
+  get writesById(): (Omit<ClientCommand, 'session'> & { readonly session: IdStamp })[] {
+    return this.writes.map((command) => ({ ...command, session: this.cluster.byId(command.session) }));
+  }
+
+  get knowsSlots(): boolean {
+    return (this.versions.formatLevelMax ?? ownVersions.formatLevelMax) >= commandLevels.sessionSlot;
   }
 
   accept(): 'accept' | 'refuse' | 'silent' {

@@ -109,6 +109,7 @@ export class TinyServer {
 
   private write(frame: Extract<ClientFrame, { kind: 'write' }>, socket: WebSocket): ServerFrame | undefined {
     const { session, operation } = decodeClientCommand(new Uint8Array(frame.command));
+    if ('slot' in session) throw new Error('this server has told no slot');
     const stamp = `${session.sessionId}/${session.sequence}`;
     const { requestId } = frame;
     let outcome = this.outcomes.get(stamp);

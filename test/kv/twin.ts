@@ -1,8 +1,8 @@
 // What the state machine should do, written as plainly as possible: everything in memory, a full copy of all
 // records per revision, sessions as the text of the rules says. Shares no code with the state machine.
 
-import { kvLimits } from '../../src/kv/commands.js';
-import type { Command, CommandResult, KeyRecord, SessionStamp } from '../../src/kv/commands.js';
+import { isBySlot, kvLimits } from '../../src/kv/commands.js';
+import type { Command, CommandResult, IdStamp, KeyRecord } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import { runTransaction } from './twin-transactions.js';
 
@@ -94,6 +94,7 @@ export class Twin {
       return this.endLeases(due.map(([id]) => id));
     }
     const stamp = command.session;
+    if (isBySlot(stamp)) throw new Error('the twin knows sessions by their ids');
     const { sequence } = stamp;
     let session = this.sessions.get(stamp.sessionId);
     if (session === undefined) {
@@ -123,7 +124,7 @@ export class Twin {
     return result;
   }
 
-  private open(stamp: SessionStamp, owner: string | undefined): TwinSession {
+  private open(stamp: IdStamp, owner: string | undefined): TwinSession {
     const session: TwinSession = {
       owner,
       created: stamp.createdClusterTimeMs,

@@ -20,6 +20,7 @@ export class FakeCaller implements Caller {
   principal: Principal = anonymous;
   readonly limits = { requestsMax: 1_000, streamsMax: 10 };
   address = '';
+  knowsSlots = false;
   isGone = false;
   roomBytes = 65_536;
   readonly cancelled = new Set<number>();

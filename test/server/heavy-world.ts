@@ -74,6 +74,7 @@ export class HeavyWorld {
       clock: this.time.clock,
       openings: new SessionOpenings({ clock: this.time.clock, addressPercent: 25 }),
       refuseWrite: () => undefined,
+      slotOf: () => undefined,
       raiseFormat: (caller, { requestId }) => {
         this.raises++;
         caller.answer({ kind: 'formatRaised', requestId, formatLevel: 1 });

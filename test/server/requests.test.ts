@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import type { CommandResult } from '../../src/kv/commands.js';
+import type { CommandResult, SessionStamp } from '../../src/kv/commands.js';
 import { commandLevels, thisSoftware } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import { Proposals, type PendingWrite } from '../../src/server/front/proposals.js';
@@ -11,12 +11,14 @@ import { Requests } from '../../src/server/front/requests.js';
 import type { Statuses } from '../../src/server/front/statuses.js';
 import { SessionOpenings } from '../../src/server/front/session-openings.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
+import { ownVersions } from '../../src/wire/versions.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { command, ifRevision, openMachine, put } from '../kv/helpers.js';
-import { FakeCaller } from './clients-world.js';
+import { ClientsWorld, FakeCaller } from './clients-world.js';
 import { VirtualTime } from './snapshot-world.js';
 
 const conflict: CommandResult = { code: 'CONFLICT', revision: 3, count: 0 };
+const sessionSlot = { slot: 4, epochIndex: 9, epochPosition: 2 };
 
 function world(getAt: (key: string) => undefined) {
   const damaged: Error[] = [];
@@ -28,6 +30,7 @@ function world(getAt: (key: string) => undefined) {
     clock: new VirtualTime().clock,
     openings: new SessionOpenings({ clock: new VirtualTime().clock, addressPercent: 25 }),
     refuseWrite: () => undefined,
+    slotOf: () => sessionSlot,
     statuses: {} as Statuses,
     raiseFormat: () => undefined,
     members: () => undefined,
@@ -51,6 +54,32 @@ test('a conflict from before the first write tells of no entry, whatever is ther
   const caller = new FakeCaller();
   requests.answerWrite(writeOf(caller, 1, 'key'), { ...conflict, revision: 0 });
   expect(caller.answers).toMatchObject([{ code: 'CONFLICT', revision: 0, current: undefined }]);
+});
+
+test('the slot of a session is told with an outcome of it, to who can read it and does not know it', () => {
+  const { requests } = world(() => undefined);
+  const told = (knowsSlots: boolean, code: CommandResult['code'], session?: SessionStamp): unknown => {
+    const caller = Object.assign(new FakeCaller(), { knowsSlots });
+    const write = writeOf(caller, 2, 'key');
+    const command = { ...write.command, session: session ?? write.command.session };
+    requests.answerWrite({ ...write, command }, { ...conflict, code });
+    const answer = caller.answers[0] ?? expect.unreachable('no answer');
+    return 'sessionSlot' in answer ? answer.sessionSlot : 'nothing';
+  };
+  expect([told(true, 'OK'), told(true, 'CONFLICT')]).toEqual([sessionSlot, sessionSlot]);
+  expect([told(false, 'OK'), told(true, 'DENIED')]).toEqual(['nothing', 'nothing']);
+  const bySlot = { ...sessionSlot, firstIdWord: 1, secondIdWord: 2, sequence: 2, acknowledgedThrough: 0 };
+  expect(told(true, 'OK', bySlot)).toBe('nothing');
+});
+
+test('a client knows of slots when its hello says so', () => {
+  const node = new ClientsWorld();
+  for (const formatLevelMax of [commandLevels.sessionSlot - 1, commandLevels.sessionSlot]) {
+    node.clients.accept(formatLevelMax);
+    const hello = { kind: 'hello', ...ownVersions, formatLevelMax, clusterId: undefined } as const;
+    node.say(formatLevelMax, hello, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1, level: 1 });
+  }
+  expect(node.requests.map(({ caller }) => caller.knowsSlots)).toEqual([false, true]);
 });
 
 test('a write whose index has the entry of another leader was lost, whatever came of that entry', () => {

@@ -18,6 +18,7 @@ import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import type { WireValue } from '../../src/wire/values.js';
 import { transactionOf } from '../kv/twin-transactions.js';
 import { memberAnswers, memberRequests } from './member-frames.js';
+import { stampOf } from './stamps.js';
 
 export const runs = { numRuns: 300 };
 
@@ -524,12 +525,7 @@ const operation: fc.Arbitrary<ClientOperation> = fc.oneof(
 
 const writing = {
   kind: fc.constant('client' as const),
-  session: fc.record({
-    sessionId: fc.uint8Array({ minLength: 16, maxLength: 16 }).map(toByteString),
-    createdClusterTimeMs: uint,
-    sequence: positive,
-    acknowledgedThrough: uint,
-  }),
+  session: stampOf(uint, positive),
   operation,
 };
 

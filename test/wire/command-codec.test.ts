@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';
-import { kvLimits, type ClientOperation, type Command } from '../../src/kv/commands.js';
+import { kvLimits, type ClientCommand, type ClientOperation, type Command } from '../../src/kv/commands.js';
 import { commandBytesMax } from '../../src/wire/limits.js';
 import { decodeClientCommand, decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { clientCommand, command, errorOf, plain, runs } from './arbitraries.js';
@@ -18,6 +18,53 @@ const session = {
 const of = (operation: ClientOperation): Command => ({ kind: 'client', session, operation });
 const refusal = (operation: ClientOperation) => errorOf(() => decodeCommand(encodeCommand(of(operation))));
 const value = Uint8Array.of(1);
+
+describe('commands by slot', () => {
+  const claim = { slot: 0x0102, epochPosition: 7, epochIndex: 5_000_000_000 };
+  const stamp = { ...claim, firstIdWord: 0x00010203, secondIdWord: -2, sequence: 3, acknowledgedThrough: 2 };
+  const unguarded: ClientCommand = {
+    kind: 'client',
+    session: stamp,
+    operation: { kind: 'put', key: 'a', value },
+  };
+  const both = [unguarded, { ...unguarded, guard: { key: 'lock', createRevision: 9 } }];
+  const hex = (item: Command): string => Buffer.from(encodeCommand(item)).toString('hex');
+
+  it('have the bytes of format 6 for ever, and from the sequence on those of a command by id', () => {
+    const named = '02010000' + '07000000' + '00f2052a01000000' + '00010203fffffffe';
+    const [rest, guardedRest] = both.map((one) => hex({ ...one, session }).slice(2 * 25));
+    expect(both.map(hex)).toEqual([`07${named}${rest}`, `08${named}${guardedRest}`]);
+  });
+
+  it('are refused wherever they are cut, and are refused or other commands with any bit changed', () => {
+    for (const original of both) {
+      const bytes = encodeCommand(original);
+      for (let length = 0; length < bytes.length; length++) {
+        expect(errorOf(() => decodeCommand(bytes.subarray(0, length)))?.code, `${length}`).toBe('PROTOCOL');
+      }
+      for (let bit = 0; bit < 8 * bytes.length; bit++) {
+        const changed = Buffer.from(bytes);
+        changed[bit >> 3] = (changed[bit >> 3] as number) ^ (1 << (bit % 8));
+        if (errorOf(() => decodeCommand(changed)) !== undefined) continue;
+        expect(hex(decodeCommand(changed)), `${bit}`).toBe(changed.toString('hex'));
+      }
+    }
+  });
+
+  it('never have the sequence that opens a session', () => {
+    const error = errorOf(() =>
+      decodeCommand(encodeCommand({ ...unguarded, session: { ...stamp, sequence: 1 } })),
+    );
+    expect(error?.code).toBe('PROTOCOL');
+    expect(error?.message).toContain('by slot must be an integer 2 ..');
+  });
+
+  it('are not made of numbers that would read as others', () => {
+    for (const wrong of [{ slot: 2 ** 32 }, { slot: -1 }, { epochPosition: 0.5 }, { epochIndex: 2 ** 53 }]) {
+      expect(() => encodeCommand({ ...unguarded, session: { ...stamp, ...wrong } })).toThrow(AssertionError);
+    }
+  });
+});
 
 describe('commands', () => {
   it('round trip', () => {

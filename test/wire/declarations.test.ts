@@ -3,7 +3,8 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { serverFrames } from '../../src/wire/clients/answers.js';
+import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/answer-codec.js';
+import { serverFrames, type ServerFrame } from '../../src/wire/clients/answers.js';
 import { declaredKeyRecord, keyRecord } from '../../src/wire/clients/key-record.js';
 import { clientFrames } from '../../src/wire/clients/requests.js';
 import { watchFrames } from '../../src/wire/clients/watches.js';
@@ -102,6 +103,25 @@ describe('a declared frame', () => {
     const positions = heartbeatResult.encode(promising);
     expect(positions).toEqual([17, 'n2', 'n1', 3, 4, 5, 2, 1_000]);
     expect(heartbeatResult.decode(sent(positions))).toEqual(promising);
+  });
+
+  it.each(['written', 'transacted'] as const)('%s is longer only where it tells a slot', (kind) => {
+    const declared = serverFrames[kind] as unknown as Frame<Kinded>;
+    const sessionSlot = { slot: 9_999, epochIndex: 2 ** 40, epochPosition: 3 };
+    fc.assert(
+      fc.property<[ServerFrame]>(serverFrameOf[kind], (given) => {
+        const telling = { ...given, sessionSlot };
+        const positions = declared.encode(given);
+        expect(plain(declared.encode(telling))).toEqual(plain([...positions, [9_999, 2 ** 40, 3]]));
+        expect(plain(decodeServerFrames(encodeServerFrames([telling, given])))).toEqual(
+          plain([telling, given]),
+        );
+        for (const odd of [null, 1, [1, 2], [1, 2, 3, 4], [10_000, 2, 3], [1, -2, 3], [1, 2, 2 ** 32]]) {
+          expect(errorOf(() => declared.decode(sent([...positions, odd])))?.code).toBe('PROTOCOL');
+        }
+      }),
+      { numRuns: 20 },
+    );
   });
 
   it('with the number of another one is not taken into a table', () => {

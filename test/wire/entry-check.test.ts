@@ -130,6 +130,23 @@ describe('an entry', () => {
     expect(error?.details['offset']).toBe(entryHeaderBytes + 5 + expire.length + 5);
   });
 
+  it('with a command by slot is of the level of slots', () => {
+    const claim = { slot: 1, epochIndex: 2, epochPosition: 3, firstIdWord: 4, secondIdWord: 5 };
+    const stamp = { ...claim, sequence: 2, acknowledgedThrough: 0 };
+    for (const guard of [undefined, { key: 'lock', createRevision: 1 }]) {
+      const bytes = encodeCommand({
+        kind: 'client',
+        session: stamp,
+        operation: { kind: 'closeSession' },
+        guard,
+      });
+      expect(refusal(encodeEntryPayload(times, 6, [bytes, put]))).toBeUndefined();
+      const early = encodeEntryPayload(times, 5, [bytes]);
+      expect(refusal(early)?.message).toContain('belongs to format level 6, its entry to 5');
+      expect(refusal(early, { ...thisSoftware, formatLevelMax: 5 })?.code).toBe('FORMAT');
+    }
+  });
+
   const stampAt = entryHeaderBytes + 5;
 
   /** An entry of one command with these bytes for a stamp. */

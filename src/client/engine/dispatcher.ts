@@ -3,6 +3,7 @@
 // be asked: the status of a node that is away, and what an older node could not read.
 
 import { KvorumError } from '../../base/errors.js';
+import { commandLevels } from '../../kv/format-level.js';
 import type { Connection } from './connection.js';
 import type { Connections } from './connections.js';
 import type { EngineContext } from './context.js';
@@ -86,15 +87,21 @@ export class Dispatcher {
       if (this.isTooNew(request, leader)) continue;
       // Nothing of it is on its way, and its session may be over: a new stamp is safe and saves a refusal.
       if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) writes.add(request);
-      else leader.add(request, nowMs);
+      else this.sendWrite(request, leader, nowMs);
     }
     for (let request = writes.first; request !== undefined; request = writes.first) {
       if (!leader.hasRoom(nowMs)) return;
       if (this.isTooNew(request, leader)) continue;
       if (!this.sessions.stampNext(request, leader.clusterTime, nowMs)) return;
       writes.remove(request);
-      leader.add(request, nowMs);
+      this.sendWrite(request, leader, nowMs);
     }
+  }
+
+  private sendWrite(request: PendingRequest, leader: Connection, nowMs: number): void {
+    // A leader from before the raise that has not heard of its end could not read a command by slot.
+    if (leader.formatLevelMax < commandLevels.sessionSlot) request.session?.forgetSlot();
+    leader.add(request, nowMs);
   }
 
   private pumpReads(waiting: RequestQueue, nowMs: number): void {

@@ -411,6 +411,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     }
     connection.reads.heard(request, false);
     this.seen.heard(answer);
+    this.sessions.heard(request, answer);
     this.complete(request, 'judged', answer);
     this.pool.giveBack(request);
   }

@@ -2,7 +2,8 @@
 // outcomes (dissertation §6.3). It must never acknowledge a sequence whose caller still waits: the state
 // machine then refuses that write as STALE for ever.
 
-import type { SessionId, SessionStamp } from '../../kv/commands.js';
+import { fromByteString, signedWordAt } from '../../base/bytes.js';
+import type { SessionId, SessionSlot, SessionStamp, SlotClaim } from '../../kv/commands.js';
 import { sessionWindow } from './limits.js';
 
 /**
@@ -22,6 +23,8 @@ export class Session {
    * later.
    */
   confirmedAtMs: number;
+  /** Its slot, once a node has told it. */
+  private claim: SlotClaim | undefined = undefined;
   /** Given to the next write. */
   private nextSequence = 1;
   /** All sequences up to this one are settled. */
@@ -69,7 +72,33 @@ export class Session {
     }
   }
 
+  /** The answer to one of its writes has told its slot. */
+  learn({ slot, epochIndex, epochPosition }: SessionSlot): void {
+    const id = fromByteString(this.id);
+    const firstIdWord = signedWordAt(id, 0);
+    const secondIdWord = signedWordAt(id, 4);
+    this.claim = { slot, epochIndex, epochPosition, firstIdWord, secondIdWord };
+  }
+
+  /** It is named by its id again, until an answer tells its slot once more. */
+  forgetSlot(): void {
+    this.claim = undefined;
+  }
+
+  /** For one try. Those of one write may name the session in both ways: the cluster takes them as one. */
   stamp(sequence: number): SessionStamp {
+    const { claim } = this;
+    if (claim !== undefined && sequence !== 1) {
+      return {
+        slot: claim.slot,
+        epochIndex: claim.epochIndex,
+        epochPosition: claim.epochPosition,
+        firstIdWord: claim.firstIdWord,
+        secondIdWord: claim.secondIdWord,
+        sequence,
+        acknowledgedThrough: this.acknowledgedThrough,
+      };
+    }
     return {
       sessionId: this.id,
       createdClusterTimeMs: this.createdClusterTimeMs,

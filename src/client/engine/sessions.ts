@@ -12,6 +12,7 @@ import { toByteString } from '../../base/bytes.js';
 import type { Entropy } from '../../base/env.js';
 import { retiredSessionsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
+import type { EngineResult } from './requests.js';
 import { Session } from './session.js';
 
 /** Where the cluster time for a new session comes from: the leader's connection. */
@@ -62,6 +63,12 @@ export class Sessions {
     this.settle(session, request.sequence);
     request.unstamp();
     return true;
+  }
+
+  /** The request was answered, and is about to be done: the answer may tell the slot of its session. */
+  heard({ session }: PendingRequest, answer: EngineResult): void {
+    if (session === undefined || (answer.kind !== 'written' && answer.kind !== 'transacted')) return;
+    if (answer.sessionSlot !== undefined) session.learn(answer.sessionSlot);
   }
 
   /** The cluster does not know the request's session: nothing new is given to it. */

@@ -2,20 +2,25 @@
 // above acknowledgedThrough are kept, so that a repeated sequence is answered and not executed. Must never
 // execute a request of a session it does not know, nor open a session a second time: a session is forgotten
 // only when cluster time has left the span in which its first sequence could open it. Whoever is not its
-// owner must neither change a session nor hear anything of it. All decisions follow from entries alone.
+// owner must neither change a session nor hear anything of it. A command that names a slot must never be
+// taken for one of another session that has the slot now. All decisions follow from entries alone.
 // Source: dissertation §6.3.
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import { wordsByNumber } from '../../base/words.js';
 import {
+  isBySlot,
   kvLimits,
+  type Epoch,
   type KeptCode,
   type KeptResult,
   type PrincipalName,
   type RefusalCode,
   type SessionId,
+  type SessionSlot,
   type SessionStamp,
+  type SlotClaim,
 } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
 import type { RecordKind } from '../records/record-kind.js';
@@ -23,6 +28,7 @@ import { corrupt, readNumber, rotten, sessionKey, sessionPrefix, withoutPrefix }
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';
+import { claimOf, isSameClaim, Slots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 /** `execute`: the command is new; a result: it was executed before and that was its outcome. */
@@ -34,6 +40,8 @@ export interface Session {
   /** Hash of the id and the owner, for the state hash. */
   readonly idHigh: number;
   readonly idLow: number;
+  /** Its slot, while it is open. One that is older than the format level of slots never has one. */
+  claim: SlotClaim | undefined;
   /** Cluster time at which the client says it drew the id, milliseconds. */
   readonly createdMs: number;
   /**
@@ -62,7 +70,9 @@ const outcomeBytes = 96;
 
 const storedHeaderBytes = 29;
 /** What may be true of a session, in one byte of its record. */
-const flags = { closed: 1, owned: 2 } as const;
+const flags = { closed: 1, owned: 2, slotted: 4 } as const;
+/** u32 slot, u32 position and u64 index of the epoch. */
+const storedSlotBytes = 16;
 /** Length of one outcome within a session's record, bytes, without the path of a transaction. */
 const storedOutcomeBytes = 15;
 /** With the number of its code: the length of a path, one byte, and the path follow. */
@@ -83,6 +93,7 @@ const codesByNumber: readonly KeptCode[] = wordsByNumber(codeNumbers);
 export class SessionTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   private readonly sessions = new Map<SessionId, Session>();
+  private readonly slots = new Slots<Session>();
   /** Changed since the last group, in the order of their first change. */
   private touched: Session[] = [];
   private touchedBytes = 0;
@@ -106,11 +117,17 @@ export class SessionTable implements ReplicatedTable {
     return this.touchedBytes;
   }
 
+  /** `undefined`: there is no such session, or it has no slot. */
+  slotOf(id: SessionId): SessionSlot | undefined {
+    const claim = this.sessions.get(id)?.claim;
+    return claim && { slot: claim.slot, epochIndex: claim.epochIndex, epochPosition: claim.epochPosition };
+  }
+
   /**
    * What is to be done with a command, whose stamp is sound. `closes`: it ends its session. Changes nothing.
    */
   judge(stamp: SessionStamp, nowMs: number, closes: boolean, principal?: PrincipalName): Verdict {
-    const session = this.sessions.get(stamp.sessionId);
+    const session = this.find(stamp);
     if (session === undefined) return this.judgeFirst(stamp, nowMs, principal);
     if (!mayUse(session.owner, principal)) return 'DENIED';
     if (session.closed) return 'SESSION_EXPIRED';
@@ -130,19 +147,21 @@ export class SessionTable implements ReplicatedTable {
   /**
    * Notes that a command came, after `judge` and whatever its verdict: opens or refreshes the session and
    * forgets what the client acknowledges. The session, or `undefined` when the command has none, or one that
-   * is not its sender's.
+   * is not its sender's. `epoch`: of a session that is opened; without one it gets no slot.
    */
   enter(
     stamp: SessionStamp,
     nowMs: number,
     verdict: Verdict,
     principal?: PrincipalName,
+    epoch?: Epoch,
   ): Session | undefined {
     if (verdict === 'DENIED') return undefined;
-    let session = this.sessions.get(stamp.sessionId);
+    let session = this.find(stamp);
     if (session === undefined) {
-      if (verdict !== 'execute') return undefined;
+      if (verdict !== 'execute' || isBySlot(stamp)) return undefined;
       session = newSession(stamp.sessionId, principal, stamp.createdClusterTimeMs, nowMs);
+      if (epoch !== undefined) session.claim = claimOf(session.id, this.slots.lowestFree, epoch);
       this.add(session);
       return session;
     }
@@ -166,6 +185,7 @@ export class SessionTable implements ReplicatedTable {
     session.outcomes.clear();
     session.pathsBytes = 0;
     session.closed = true;
+    this.freeSlot(session);
     this.openCount--;
     session.deadlineMs = session.createdMs + kvLimits.sessionLifeMs;
     if (session.deadlineMs <= nowMs) this.remove(session);
@@ -181,6 +201,8 @@ export class SessionTable implements ReplicatedTable {
       .number(session.acknowledgedThrough)
       .number(session.deadlineMs)
       .number(session.closed ? 1 : 0);
+    const { claim } = session;
+    if (claim !== undefined) effects.number(claim.slot).number(claim.epochIndex).number(claim.epochPosition);
     this.touch(session, storedSessionBytes(session));
   }
 
@@ -195,6 +217,7 @@ export class SessionTable implements ReplicatedTable {
     for (const session of expired) {
       this.bytes -= bytesOfOutcomes(session);
       if (!session.closed) this.openCount--;
+      this.freeSlot(session);
       this.remove(session);
     }
     this.deadlineBoundMs = earliest;
@@ -225,10 +248,21 @@ export class SessionTable implements ReplicatedTable {
 
   restore(storeKey: ByteString, record: Uint8Array): void {
     const session = decodeSession(withoutPrefix(storeKey), record);
+    const slot = session.claim?.slot;
+    if (slot !== undefined && this.slots.holderOf(slot) !== undefined) {
+      throw corrupt(storeKey, `has slot ${slot}, which another session has too`);
+    }
     this.noteStored(session, storeKey, record);
     this.add(session);
     this.bytes += bytesOfOutcomes(session);
     if (session.closed) this.openCount--;
+  }
+
+  /** Whoever has a slot under another epoch or id is not found: nothing is told of him, not even `DENIED`. */
+  private find(stamp: SessionStamp): Session | undefined {
+    if (!isBySlot(stamp)) return this.sessions.get(stamp.sessionId);
+    const holder = this.slots.holderOf(stamp.slot);
+    return holder?.claim !== undefined && isSameClaim(holder.claim, stamp) ? holder : undefined;
   }
 
   private noteStored(session: Session, storeKey: ByteString, record: Uint8Array): void {
@@ -250,7 +284,7 @@ export class SessionTable implements ReplicatedTable {
   }
 
   private judgeFirst(stamp: SessionStamp, nowMs: number, principal: PrincipalName | undefined): Verdict {
-    if (stamp.sequence !== 1) return 'SESSION_EXPIRED';
+    if (stamp.sequence !== 1 || isBySlot(stamp)) return 'SESSION_EXPIRED';
     const ageMs = nowMs - stamp.createdClusterTimeMs;
     // At exactly the session's life a session of this id may have been forgotten in this very entry.
     if (ageMs >= kvLimits.sessionLifeMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
@@ -275,9 +309,15 @@ export class SessionTable implements ReplicatedTable {
 
   private add(session: Session): void {
     this.sessions.set(session.id, session);
+    if (session.claim !== undefined) this.slots.take(session.claim.slot, session);
     this.bytes += sessionBytes + ownerBytes(session.owner);
     this.openCount++;
     this.deadlineBoundMs = Math.min(this.deadlineBoundMs, session.deadlineMs);
+  }
+
+  private freeSlot(session: Session): void {
+    if (session.claim !== undefined) this.slots.free(session.claim.slot);
+    session.claim = undefined;
   }
 
   private remove(session: Session): void {
@@ -294,8 +334,7 @@ export function isSound(stamp: SessionStamp): boolean {
   return (
     Number.isSafeInteger(stamp.sequence) &&
     Number.isSafeInteger(stamp.acknowledgedThrough) &&
-    Number.isSafeInteger(stamp.createdClusterTimeMs) &&
-    stamp.createdClusterTimeMs >= 0
+    (isBySlot(stamp) || (Number.isSafeInteger(stamp.createdClusterTimeMs) && stamp.createdClusterTimeMs >= 0))
   );
 }
 
@@ -326,6 +365,7 @@ function newSession(
     owner,
     idHigh,
     idLow,
+    claim: undefined,
     createdMs,
     deadlineMs: deadlineAfter(createdMs, nowMs),
     acknowledgedThrough: 0,
@@ -354,22 +394,27 @@ function storedPathBytes({ path }: KeptResult): number {
 }
 
 /** Length of the session's record, bytes. */
-function storedSessionBytes({ owner, outcomes, pathsBytes }: Session): number {
-  return storedHeaderBytes + ownerBytes(owner) + storedOutcomeBytes * outcomes.size + pathsBytes + checkBytes;
+function storedSessionBytes({ owner, claim, outcomes, pathsBytes }: Session): number {
+  const headBytes = storedHeaderBytes + ownerBytes(owner) + (claim === undefined ? 0 : storedSlotBytes);
+  return headBytes + storedOutcomeBytes * outcomes.size + pathsBytes + checkBytes;
 }
 
 /**
- * u64 createdMs, u64 deadlineMs, u64 acknowledgedThrough, u8 flags, u32 number of outcomes, the owner where
- * the flags say so; then the outcomes.
+ * u64 createdMs, u64 deadlineMs, u64 acknowledgedThrough, u8 flags, u32 number of outcomes, the owner and
+ * the slot where the flags say so; then the outcomes.
  */
 function encodeSession(session: Session): Uint8Array {
   const bytes = Buffer.allocUnsafe(storedSessionBytes(session));
   writeNumber(bytes, session.createdMs, 0);
   writeNumber(bytes, session.deadlineMs, 8);
   writeNumber(bytes, session.acknowledgedThrough, 16);
-  bytes[24] = (session.closed ? flags.closed : 0) | (session.owner === undefined ? 0 : flags.owned);
+  bytes[24] =
+    (session.closed ? flags.closed : 0) |
+    (session.owner === undefined ? 0 : flags.owned) |
+    (session.claim === undefined ? 0 : flags.slotted);
   bytes.writeUInt32BE(session.outcomes.size, 25);
   let offset = writeOwner(bytes, storedHeaderBytes, session.owner);
+  if (session.claim !== undefined) offset = writeSlot(bytes, offset, session.claim);
   for (const [sequence, outcome] of session.outcomes) {
     bytes.writeUInt16BE(sequence - session.acknowledgedThrough, offset);
     const { path } = outcome;
@@ -399,6 +444,11 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
   session.acknowledgedThrough = readNumber(bytes, 16, storeKey);
   session.closed = ((bytes[24] as number) & flags.closed) !== 0;
   let offset = storedHeaderBytes + ownerBytes(owner);
+  if (((bytes[24] as number) & flags.slotted) !== 0) {
+    if (session.closed) throw corrupt(storeKey, 'is of a closed session, and has a slot');
+    session.claim = readSlot(bytes, offset, end, id);
+    offset += storedSlotBytes;
+  }
   for (let i = 0; i < count; i++) {
     if (offset + storedOutcomeBytes > end) throw misfit(storeKey, bytes.length, count);
     const number = bytes[offset + 2] as number;
@@ -423,6 +473,24 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
   if (offset !== end) throw misfit(storeKey, bytes.length, count);
   if (!isSealed(bytes)) throw rotten(storeKey);
   return session;
+}
+
+/** Returns where it ends. */
+function writeSlot(into: Buffer, at: number, { slot, epochIndex, epochPosition }: SessionSlot): number {
+  into.writeUInt32BE(slot, at);
+  into.writeUInt32BE(epochPosition, at + 4);
+  writeNumber(into, epochIndex, at + 8);
+  return at + storedSlotBytes;
+}
+
+/** Of the record of the session `id`, which ends at `end`. Throws CORRUPT. */
+function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotClaim {
+  const storeKey = sessionKey(id);
+  if (at + storedSlotBytes > end) throw corrupt(storeKey, `has no whole slot at byte ${at}`);
+  const slot = record.readUInt32BE(at);
+  if (slot >= kvLimits.sessionsMax) throw corrupt(storeKey, `has slot ${slot}, which no session is given`);
+  const epochPosition = record.readUInt32BE(at + 4);
+  return claimOf(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }
 
 function misfit(storeKey: ByteString, bytes: number, count: number): Error {

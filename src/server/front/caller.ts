@@ -41,6 +41,8 @@ export interface Caller {
   readonly limits: CallerLimits;
   /** Where it comes from, as far as bounds are concerned; empty: this machine, which has none. */
   readonly address: string;
+  /** It can read an answer that tells the slot of a session: an older client would end its connection. */
+  readonly knowsSlots: boolean;
   /** Nobody is there any more: what is answered is dropped. */
   readonly isGone: boolean;
   /**

@@ -5,6 +5,7 @@
 import { assertNever } from '../../base/assert.js';
 import { linkBacklogBytes, type LinkId, type Network, type Report, type Timers } from '../../base/env.js';
 import { KvorumError, type Outcome } from '../../base/errors.js';
+import { commandLevels } from '../../kv/format-level.js';
 import type { ClientFrame } from '../../wire/clients/requests.js';
 import type {
   LeaderNotice,
@@ -68,6 +69,7 @@ class Client implements StreamCaller {
   readonly link: LinkId;
   readonly requests: OpenRequests;
   isGreeted = false;
+  knowsSlots = false;
   isGone = false;
   /** It has said nothing but pings since somebody began to look for such. */
   isQuiet = false;
@@ -279,6 +281,7 @@ export class Clients {
       refusal = this.options.network.admit(client.link);
     if (refusal !== undefined) throw refusal;
     client.isGreeted = true;
+    client.knowsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
     this.enqueue(client, answer);
   }
 

@@ -2,7 +2,7 @@
 // and how its caller is told. What is in the log is judged in apply (kv/execute.ts), by the same numbers.
 
 import { KvorumError } from '../../base/errors.js';
-import type { ClientCommand } from '../../kv/commands.js';
+import { isBySlot, type ClientCommand } from '../../kv/commands.js';
 import { newestPartOf, type LaterPart, type LevelledKind, type Software } from '../../kv/format-level.js';
 import { anonymous, type Caller } from './caller.js';
 
@@ -16,6 +16,12 @@ export function refuseByLevel(
   isNewest: boolean,
   { commandLevels }: Software,
 ): KvorumError | undefined {
+  // Its client was told the slot, so the level was raised and this node is behind, even where it takes its
+  // level for the newest: it was replaced, and has not heard of it. `UNSUPPORTED` would end the write.
+  if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
+    const fact = `a session by slot needs format level ${commandLevels.sessionSlot}`;
+    return new KvorumError('UNAVAILABLE', `${fact}, and this node is still at ${formatLevel}; try again`);
+  }
   const part = newestPartOf(command, commandLevels);
   const needed = commandLevels[part];
   if (needed <= formatLevel) return undefined;

@@ -7,6 +7,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Clock } from '../../base/env.js';
 import {
+  isBySlot,
   kvLimits,
   type ClientCommand,
   type ClientOperation,
@@ -15,6 +16,8 @@ import {
   type KeyRecord,
   type LeaseId,
   type Revision,
+  type SessionId,
+  type SessionSlot,
   type TransactionOperation,
 } from '../../kv/commands.js';
 import { newestPartOf } from '../../kv/format-level.js';
@@ -43,6 +46,8 @@ export interface RequestsOptions {
   readonly openings: SessionOpenings;
   /** Why writes cannot be taken now; `undefined` when they can. */
   refuseWrite(command: ClientCommand, caller: Caller): KvorumError | undefined;
+  /** As the entry that was applied last has left it; `undefined`: the session has none. */
+  slotOf(sessionId: SessionId): SessionSlot | undefined;
   /** Answers when the level is raised, or why it is not. */
   raiseFormat(caller: Caller, frame: RaiseFormatRequest): void;
   /** Answers who the members are, or when they have changed. */
@@ -146,8 +151,9 @@ export class Requests {
       checkSense(command.operation);
       const refusal = this.options.refuseWrite(command, caller);
       if (refusal !== undefined) throw refusal;
-      const { sequence, sessionId } = command.session;
-      if (sequence === 1) this.options.openings.claim(caller, sessionId);
+      const { session } = command;
+      if (session.sequence === 1 && !isBySlot(session))
+        this.options.openings.claim(caller, session.sessionId);
       const first = !this.options.proposals.hasGathered;
       if (
         !this.options.proposals.add({ caller, requestId: frame.requestId, bytes: frame.command, command })
@@ -171,10 +177,25 @@ export class Requests {
       return errorAnswer(requestId, 'NOT_LEADER', 'the write lost its place to another leader');
     }
     try {
-      return this.verdictOn(write, result);
+      return this.withSlot(write, this.verdictOn(write, result));
     } catch (error) {
       return this.unanswerable(requestId, error);
     }
+  }
+
+  /**
+   * Tells the slot to whoever named his session by the id, and was answered with an outcome of it: he may use
+   * the session. An error, or an answer that has to wait, leaves that to the next one.
+   */
+  private withSlot(
+    { caller, command }: PendingWrite,
+    answer: AnswerFrame | undefined,
+  ): AnswerFrame | undefined {
+    const { session } = command;
+    if (isBySlot(session) || !caller.knowsSlots) return answer;
+    if (answer?.kind !== 'written' && answer?.kind !== 'transacted') return answer;
+    const sessionSlot = this.options.slotOf(session.sessionId);
+    return sessionSlot === undefined ? answer : { ...answer, sessionSlot };
   }
 
   private unanswerable(requestId: number, error: unknown): ErrorAnswer {

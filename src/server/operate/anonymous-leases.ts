@@ -35,6 +35,7 @@ const nobody: Caller = {
   principal: anonymous,
   limits: { requestsMax: Infinity, streamsMax: 0 },
   address: '',
+  knowsSlots: false,
   isGone: false,
   roomBytes: Infinity,
   isCancelled: () => false,

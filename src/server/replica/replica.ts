@@ -453,16 +453,16 @@ export class Replica implements LoopSink {
   }
 
   private createRequests(): Requests {
+    const { clock } = this.context.env;
+    const addressPercent = this.context.config.limits.addressClientsPercent;
     return new Requests({
       proposals: this.proposals,
       reads: this.reads,
       refuseWrite: (command, caller) => this.refuseWrite(command, caller),
-      clock: this.context.env.clock,
+      clock,
       statuses: this.statuses,
-      openings: new SessionOpenings({
-        clock: this.context.env.clock,
-        addressPercent: this.context.config.limits.addressClientsPercent,
-      }),
+      openings: new SessionOpenings({ clock, addressPercent }),
+      slotOf: (sessionId) => this.context.stateMachine.slotOf(sessionId),
       raiseFormat: (caller, frame) => this.formatRaise.request(caller, frame),
       members: (caller, frame) => this.memberChanges.request(caller, frame),
       damaged: (error) => this.context.fail(error),

@@ -19,11 +19,12 @@ import {
   optional,
   positive,
   row,
+  uint,
   word,
   type ValuesOf,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
-import { directly, frame, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { directly, frame, grown, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { memberRole } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import { changeRecord, keyRecord, readRecord, writeRecord } from './key-record.js';
@@ -84,17 +85,34 @@ const writeCodes = { OK: 0, CONFLICT: 1 } as const;
 const writeCode = word(writeCodes);
 const optionalRecord = optional(nested(keyRecord));
 
+/**
+ * With the answer to a write that named its session by the id, where that has a slot and the client's hello
+ * says that it knows of slots.
+ */
+const slotOfSession = {
+  sessionSlot: nested(
+    row('sessionSlot', {
+      slot: uint(kvLimits.sessionsMax - 1),
+      epochIndex: count,
+      epochPosition: uint(entryLimits.commandsMax - 1),
+    }),
+  ),
+};
+
 /** A write that reached a verdict: code OK or CONFLICT (others arrive as ErrorAnswer). */
 const written = directly(
-  frame(4, 'written', {
-    requestId,
-    code: writeCode,
-    revision: count,
-    /** Keys deleted. */
-    count,
-    /** For a CONFLICT: the key as it was when the condition was judged. */
-    current: optionalRecord,
-  }),
+  grown(
+    frame(4, 'written', {
+      requestId,
+      code: writeCode,
+      revision: count,
+      /** Keys deleted. */
+      count,
+      /** For a CONFLICT: the key as it was when the condition was judged. */
+      current: optionalRecord,
+    }),
+    slotOfSession,
+  ),
   (into, given) => {
     into.uint(given.requestId);
     into.uint(writeCodes[given.code]);
@@ -110,6 +128,7 @@ const written = directly(
     count: from.uint(),
     current: readRecord(from),
   }),
+  ({ sessionSlot }) => sessionSlot === undefined,
 );
 export type WriteAnswer = FrameOf<typeof written>;
 
@@ -197,14 +216,17 @@ const stepResult = {
 
 /** A transaction that was done, or judged and read. */
 const transacted = directly(
-  frame(13, 'transacted', {
-    requestId,
-    revision: count,
-    /** One byte for each transaction that was reached: 1 where all compares held, else 0. */
-    path: byteString(kvLimits.transactionsMax, 1),
-    /** Of each step that was done and is no put, in order. */
-    results: listOf(row('result', stepResult), kvLimits.transactionOperationsMax),
-  }),
+  grown(
+    frame(13, 'transacted', {
+      requestId,
+      revision: count,
+      /** One byte for each transaction that was reached: 1 where all compares held, else 0. */
+      path: byteString(kvLimits.transactionsMax, 1),
+      /** Of each step that was done and is no put, in order. */
+      results: listOf(row('result', stepResult), kvLimits.transactionOperationsMax),
+    }),
+    slotOfSession,
+  ),
   (into, { requestId: answered, revision, path }) => {
     into.uint(answered);
     into.uint(revision);
@@ -223,7 +245,7 @@ const transacted = directly(
     return found;
   },
   // Of one that only puts.
-  ({ results }) => results.length === 0,
+  ({ results, sessionSlot }) => results.length === 0 && sessionSlot === undefined,
 );
 export type TransactionAnswer = FrameOf<typeof transacted>;
 

@@ -2,17 +2,20 @@
 // verbatim; every node reads the same bytes as the same command, for ever (layout.ts). Limits are those of
 // the store, the same on every node.
 
-import { asBuffer, pooledBytes, writeByteString } from '../../base/bytes.js';
+import { asBuffer, pooledBytes, signedWordAt, writeByteString, writeWord } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import {
   clientCommand,
+  isBySlot,
   type ClientCommand,
   type ClientOperation,
   type Command,
   type Guard,
+  type IdStamp,
   type LeaderCommand,
   type PrincipalName,
   type SessionStamp,
+  type SlotStamp,
 } from '../../kv/commands.js';
 import type { LaterPart, LevelledKind } from '../../kv/format-level.js';
 import { commandBytesMax } from '../limits.js';
@@ -20,6 +23,7 @@ import {
   byNumber,
   checkRoom,
   checkUint,
+  littleWordAt,
   malformed,
   newFindings,
   readText,
@@ -27,6 +31,7 @@ import {
   repeatedTextReader,
   uintBytes,
   writeUint,
+  writeUint32,
   type Codec,
   type Findings,
 } from './layout.js';
@@ -43,7 +48,7 @@ interface LeaderCommandCodec<C extends LeaderCommand> {
   read(bytes: Buffer, at: number): C;
 }
 
-/** The first byte of every command of a client. */
+/** The first byte of a client's command that names its session by the id, and has no guard. */
 const clientNumber = 1;
 // Where the fields of a client's command are.
 const sessionIdAt = 1;
@@ -54,6 +59,14 @@ const operationAt = 41;
 /** Of a command under a guard: before its operation, the guard without its key. */
 const guardedNumber = 5;
 const guardBytes = uintBytes + 2;
+/** Of commands that name their session by its slot, which stands in the place of id and time. */
+const slotNumber = 7;
+const guardedSlotNumber = 8;
+const slotAt = 1;
+const epochPositionAt = 5;
+const epochIndexAt = 9;
+const firstIdWordAt = 17;
+const secondIdWordAt = 21;
 /** Of the number and the flags of an operation, which come before its fields. */
 const operationHeaderBytes = 2;
 
@@ -125,11 +138,7 @@ export function writeClientCommand(bytes: Buffer, at: number, command: CommandPa
   const { session, operation, guard } = command;
   const codec = codecOf(operation.kind);
   const numberAt = at + operationOffset(guard);
-  bytes[at] = guard === undefined ? clientNumber : guardedNumber;
-  writeByteString(bytes, at + sessionIdAt, session.sessionId);
-  writeUint(bytes, at + createdAt, session.createdClusterTimeMs);
-  writeUint(bytes, at + sequenceAt, session.sequence);
-  writeUint(bytes, at + acknowledgedAt, session.acknowledgedThrough);
+  writeSession(bytes, at, session, guard !== undefined);
   if (guard !== undefined) writeGuard(bytes, at + operationAt, guard);
   bytes[numberAt] = codec.number;
   bytes[numberAt + 1] = codec.flags(operation);
@@ -153,7 +162,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
 /** As `decodeCommand`, for one from `at` to `end` that is not over its limit, sent by `principal`. */
 export function readCommand(bytes: Buffer, at: number, end: number, principal?: PrincipalName): Command {
   const kind = checkCommand(bytes, at, end);
-  const isGuarded = bytes[at] === guardedNumber;
+  const isGuarded = hasGuard(bytes, at);
   if (!isOfClient(bytes, at)) {
     return leaderCodecs[kind as LeaderCommand['kind']].read(bytes, at + 1);
   }
@@ -164,7 +173,7 @@ export function readCommand(bytes: Buffer, at: number, end: number, principal?: 
     numberAt + operationHeaderBytes,
     flags,
   );
-  const session = readSession(bytes, at);
+  const session = hasSlot(bytes, at) ? readSlotStamp(bytes, at) : readIdStamp(bytes, at);
   const guard = isGuarded ? readGuard(bytes, at + operationAt) : undefined;
   return clientCommand(session, operation, guard, principal);
 }
@@ -189,16 +198,22 @@ export function checkCommand(
   found: Findings = newFindings(),
 ): Exclude<LevelledKind, LaterPart> {
   checkRoom(at, 1, end);
-  const number = bytes[at] as number;
-  found.isGuarded = number === guardedNumber;
-  if (number !== clientNumber && !found.isGuarded) return checkLeaderCommand(bytes, at, end, number);
+  if (!isOfClient(bytes, at)) return checkLeaderCommand(bytes, at, end, bytes[at] as number);
+  found.isGuarded = hasGuard(bytes, at);
+  found.isBySlot = hasSlot(bytes, at);
   const operation = found.isGuarded ? checkGuard(bytes, at + operationAt, end) : at + operationAt;
   const fields = operation + operationHeaderBytes;
   checkRoom(at, fields - at, end);
   const kind = operationKinds[bytes[operation] as number];
   if (kind === undefined) malformed(`${bytes[operation]} is not the number of an operation`);
-  checkUint(bytes, at + createdAt, 'createdClusterTimeMs');
-  checkUint(bytes, at + sequenceAt, 'sequence', 1);
+  if (found.isBySlot) {
+    // Whether there is such a slot is for `apply` to say.
+    checkUint(bytes, at + epochIndexAt, 'the index of the epoch');
+    checkUint(bytes, at + sequenceAt, 'the sequence of a command by slot', 2);
+  } else {
+    checkUint(bytes, at + createdAt, 'createdClusterTimeMs');
+    checkUint(bytes, at + sequenceAt, 'sequence', 1);
+  }
   checkUint(bytes, at + acknowledgedAt, 'acknowledgedThrough');
   const last = codecOf(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
   if (last !== end) malformed(`${end - last} bytes follow the fields of the ${kind}`);
@@ -207,7 +222,15 @@ export function checkCommand(
 
 /** Whether the command at `at`, which was checked, is one of a client. */
 export function isOfClient(bytes: Buffer, at: number): boolean {
-  return bytes[at] === clientNumber || bytes[at] === guardedNumber;
+  return bytes[at] === clientNumber || bytes[at] === guardedNumber || hasSlot(bytes, at);
+}
+
+function hasGuard(bytes: Buffer, at: number): boolean {
+  return bytes[at] === guardedNumber || bytes[at] === guardedSlotNumber;
+}
+
+function hasSlot(bytes: Buffer, at: number): boolean {
+  return bytes[at] === slotNumber || bytes[at] === guardedSlotNumber;
 }
 
 /** The level that a `raiseFormat` at `at`, which was checked, names. */
@@ -248,7 +271,37 @@ function readGuard(bytes: Buffer, at: number): Guard {
   return { key: readText(bytes, at + guardBytes, guardEnd(bytes, at)), createRevision: readUint(bytes, at) };
 }
 
-function readSession(bytes: Buffer, at: number): SessionStamp {
+/** All of the command at `at` that comes before its guard or operation, its number included. */
+function writeSession(into: Buffer, at: number, session: SessionStamp, isGuarded: boolean): void {
+  if (isBySlot(session)) {
+    into[at] = isGuarded ? guardedSlotNumber : slotNumber;
+    writeUint32(into, at + slotAt, session.slot);
+    writeUint32(into, at + epochPositionAt, session.epochPosition);
+    writeUint(into, at + epochIndexAt, session.epochIndex);
+    writeWord(into, session.firstIdWord, at + firstIdWordAt);
+    writeWord(into, session.secondIdWord, at + secondIdWordAt);
+  } else {
+    into[at] = isGuarded ? guardedNumber : clientNumber;
+    writeByteString(into, at + sessionIdAt, session.sessionId);
+    writeUint(into, at + createdAt, session.createdClusterTimeMs);
+  }
+  writeUint(into, at + sequenceAt, session.sequence);
+  writeUint(into, at + acknowledgedAt, session.acknowledgedThrough);
+}
+
+function readSlotStamp(bytes: Buffer, at: number): SlotStamp {
+  return {
+    slot: littleWordAt(bytes, at + slotAt),
+    epochIndex: readUint(bytes, at + epochIndexAt),
+    epochPosition: littleWordAt(bytes, at + epochPositionAt),
+    firstIdWord: signedWordAt(bytes, at + firstIdWordAt),
+    secondIdWord: signedWordAt(bytes, at + secondIdWordAt),
+    sequence: readUint(bytes, at + sequenceAt),
+    acknowledgedThrough: readUint(bytes, at + acknowledgedAt),
+  };
+}
+
+function readIdStamp(bytes: Buffer, at: number): IdStamp {
   return {
     sessionId: readSessionId(bytes, at + sessionIdAt, at + createdAt),
     createdClusterTimeMs: readUint(bytes, at + createdAt),

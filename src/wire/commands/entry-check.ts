@@ -54,6 +54,7 @@ function checkLevelled(
   let level = commandLevels[kind];
   if (found.putsWithLease) level = Math.max(level, commandLevels.putWithLease);
   if (found.isGuarded) level = Math.max(level, commandLevels.guard);
+  if (found.isBySlot) level = Math.max(level, commandLevels.sessionSlot);
   checkKnownLevel(level, software, 'a command of the entry is of');
   if (level > entryLevel) {
     malformed(`${kind} belongs to format level ${level}, its entry to ${entryLevel}`, start);

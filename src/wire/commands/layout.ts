@@ -7,6 +7,8 @@
 //                         u64 acknowledgedThrough, then its operation
 //   … under a guard:      u8 5, the same up to its operation, then the guard: u64 createRevision, u16
 //                         length of the key, key; then its operation
+//   … by slot:            u8 7, or 8 under a guard; in the 24 bytes of id and time: u32 slot, u32 position
+//                         and u64 index of the epoch, the first 8 bytes of the id
 //   of a leader:          u8 number, then its fields
 //   operation:            u8 number, u8 flags, then its fields; those that a flag names are the last ones, in
 //                         the order of the flags
@@ -25,10 +27,18 @@ export interface Findings {
   /** Something is written under a lease. */
   putsWithLease: boolean;
   isGuarded: boolean;
+  isBySlot: boolean;
 }
 
 export function newFindings(): Findings {
-  return { operations: 0, transactions: 0, ranges: 0, putsWithLease: false, isGuarded: false };
+  return {
+    operations: 0,
+    transactions: 0,
+    ranges: 0,
+    putsWithLease: false,
+    isGuarded: false,
+    isBySlot: false,
+  };
 }
 
 /** All of it is about the fields of one operation: its number and flags stand before `at`. */
@@ -62,8 +72,13 @@ export function readUint(bytes: Buffer, at: number): number {
   return joinWords(littleWordAt(bytes, at + 4), littleWordAt(bytes, at));
 }
 
+export function writeUint32(into: Buffer, at: number, value: number): void {
+  assert(value >>> 0 === value, 'a number of a command is no integer 0 .. 2^32-1');
+  writeLittleWord(into, at, value);
+}
+
 /** Buffer's own methods look at their arguments, and take three times as long. */
-function littleWordAt(bytes: Buffer, at: number): number {
+export function littleWordAt(bytes: Buffer, at: number): number {
   const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
   const high = (bytes[at + 2] as number) | ((bytes[at + 3] as number) << 8);
   return ((high << 16) | low) >>> 0;
