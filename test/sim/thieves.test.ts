@@ -70,7 +70,7 @@ describe('a leader of a cluster that may know no names', () => {
   const ada = { principal: { name: 'kvorum://sim/user/ada' } };
 
   /** What a new leader says before and after it has applied all that was committed before it. */
-  const answersOf = (formatLevelMax: number, caller: object): unknown[] => {
+  const answersOf = (formatLevelMax: number, caller: object, session: object = {}): unknown[] => {
     const plan = planWith(5, []);
     const machines = plan.machines.map((machine) => ({ ...machine, formatLevelMax }));
     const world = new World({ ...plan, machines }, 'words');
@@ -80,7 +80,7 @@ describe('a leader of a cluster that may know no names', () => {
       const { replica } = leader() as unknown as {
         replica: { refuseWrite(command: object, caller: object): { readonly code: string } | undefined };
       };
-      return replica.refuseWrite({ operation }, caller)?.code;
+      return replica.refuseWrite({ session, operation }, caller)?.code;
     };
     while (leader() === undefined) world.step(Infinity);
     expect(isNewest()).toBe(false);
@@ -94,5 +94,11 @@ describe('a leader of a cluster that may know no names', () => {
     expect(answersOf(newerLevel - 1, ada)).toEqual(['UNAVAILABLE', undefined]);
     expect(answersOf(newerLevel - 1, { principal: anonymous })).toEqual([undefined, undefined]);
     expect(answersOf(newerLevel, ada)).toEqual([undefined, undefined]);
+  });
+
+  it('has a write by slot sent again as long as it has not applied the raise', () => {
+    const caller = { principal: anonymous };
+    expect(answersOf(newerLevel - 1, caller, { slot: 0 })).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
+    expect(answersOf(newerLevel, caller, { slot: 0 })).toEqual([undefined, undefined]);
   });
 });

@@ -95,6 +95,8 @@ export class FaultDriver {
     const ordinary = plan.conditions;
     const leader = (): Machine | undefined => this.leader();
     this.networkFaults = new NetworkFaults({ scheduler, network, machines, ordinary, log, leader });
+    // He listens from the start: the id of a session is told only until its slot is known.
+    if (plan.faults.some(({ kind }) => kind === 'theft')) this.theThief();
     for (const fault of plan.faults) this.at(fault.atMs, () => this.begin(fault));
     this.at(plan.safetyMs, () => this.heal());
   }

@@ -1,10 +1,10 @@
 // Somebody in the virtual world who overhears what a client writes, and has proved to be somebody else. He
 // uses the session of the client: sends its write again, writes by it himself, and acknowledges what its
-// owner still waits for.
+// owner still waits for. Where the write names a slot he does all that by the slot and by the id.
 
 import type { LinkId } from '../../../base/env.js';
 import type { ClientNetwork, ClientNetworkHandler } from '../../../client/engine/env.js';
-import type { ClientCommand } from '../../../kv/commands.js';
+import { isBySlot, type ClientCommand, type IdStamp } from '../../../kv/commands.js';
 import { decodeServerFrames } from '../../../wire/clients/answer-codec.js';
 import type { ServerFrame } from '../../../wire/clients/answers.js';
 import { decodeClientFrames, encodeClientFrames } from '../../../wire/clients/request-codec.js';
@@ -32,6 +32,8 @@ export class Thief {
   private readonly told: (client: string, answer: ServerFrame) => void;
   /** By the name of the client whose next write he waits for: the address at which he will use it. */
   private readonly wanted = new Map<string, () => string>();
+  /** By the name of a client: of its last write that named a session by the id. */
+  private readonly idStamps = new Map<string, IdStamp>();
   private readonly visits = new Map<LinkId, Visit>();
 
   /** `told`: what a node answers him who used the session of that client. */
@@ -56,16 +58,17 @@ export class Thief {
   }
 
   private overhear(client: string, message: Uint8Array): void {
-    const addressOf = this.wanted.get(client);
-    if (addressOf === undefined) return;
     for (const frame of decodeClientFrames(message)) {
       if (frame.kind !== 'write') continue;
       const command = decodeClientCommand(frame.command);
+      const { session } = command;
+      if (!isBySlot(session)) this.idStamps.set(client, session);
+      const addressOf = this.wanted.get(client);
       // The first one opens the session, which is then of whoever comes first.
-      if (command.session.sequence === 1) continue;
+      if (addressOf === undefined || session.sequence === 1) continue;
       this.wanted.delete(client);
-      this.visits.set(this.network.open(addressOf()), { client, message: misuse(command) });
-      return;
+      const message = misuse(command, isBySlot(session) ? this.idStamps.get(client) : undefined);
+      this.visits.set(this.network.open(addressOf()), { client, message });
     }
   }
 
@@ -84,19 +87,27 @@ export class Thief {
   }
 }
 
-/** All that he says at a node. */
-function misuse(heard: ClientCommand): Uint8Array {
-  const { session } = heard;
-  const value = Buffer.from(thiefName);
-  const own: ClientCommand = { ...heard, operation: { kind: 'put', key: thiefName, value } };
-  const far = session.sequence + 100;
-  const commands: readonly ClientCommand[] = [
-    heard,
-    { ...own, session: { ...session, sequence: session.sequence + 1 } },
-    { ...own, session: { ...session, sequence: far, acknowledgedThrough: far - 1 } },
-  ];
+/** All that he says at a node. `byId`: another way to name a session of that client. */
+function misuse(heard: ClientCommand, byId: IdStamp | undefined): Uint8Array {
+  const commands = misusesOf(heard);
+  if (byId !== undefined) {
+    const { sequence, acknowledgedThrough } = heard.session;
+    commands.push(...misusesOf({ ...heard, session: { ...byId, sequence, acknowledgedThrough } }));
+  }
   const writes = commands.map((command, i) => {
     return { kind: 'write', requestId: i + 1, timeoutMs: staysMs, command: encodeCommand(command) } as const;
   });
   return encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }, ...writes]);
+}
+
+function misusesOf(heard: ClientCommand): ClientCommand[] {
+  const { session } = heard;
+  const value = Buffer.from(thiefName);
+  const own: ClientCommand = { ...heard, operation: { kind: 'put', key: thiefName, value } };
+  const far = session.sequence + 100;
+  return [
+    heard,
+    { ...own, session: { ...session, sequence: session.sequence + 1 } },
+    { ...own, session: { ...session, sequence: far, acknowledgedThrough: far - 1 } },
+  ];
 }
