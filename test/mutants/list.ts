@@ -16,6 +16,7 @@ import { replicationMutants } from './replication.js';
 import { requestPoolMutants } from './request-pool.js';
 import { restoreMutants } from './restores.js';
 import { serviceMutants } from './services.js';
+import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
 import { strangerMutants } from './strangers.js';
 import { transactionMutants } from './transactions.js';
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...watchMutants,
   ...leaseMutants,
   ...principalMutants,
+  ...slotMutants,
   ...snapshotMutants,
   ...formatLevelMutants,
   ...strangerMutants,

@@ -1,0 +1,112 @@
+// Mutants of sessions by slot: one client taken for another, and replicas that give different slots.
+
+import type { KillingTest, Mutant } from './mutant.js';
+
+const sessions = 'kv/tables/sessions.ts';
+const slots = 'kv/tables/slots.ts';
+const ofTable = (name: string): KillingTest => ({ file: 'test/kv/slots.test.ts', name });
+const ofEngine = (name: string): KillingTest => ({ file: 'test/client/slots.test.ts', name });
+const freeAgain = ofTable(
+  'is free again when its session is closed or has expired, and the lowest is given first',
+);
+
+export const slotMutants: readonly Mutant[] = [
+  {
+    id: 'SL1',
+    name: 'the epoch of a slot is not compared',
+    test: ofTable(
+      'that is used again takes no late copy of the session before, even of one with the same id',
+    ),
+    edits: [{ file: slots, find: 'return isSameEpoch && isSameId;', replace: 'return isSameId;' }],
+  },
+  {
+    id: 'SL2',
+    name: 'the part of the id that comes with a slot is not compared',
+    test: ofTable('with anything wrong is of no session: nothing is opened, changed or told'),
+    edits: [{ file: slots, find: 'return isSameEpoch && isSameId;', replace: 'return isSameEpoch;' }],
+  },
+  {
+    id: 'SL3',
+    name: 'a session that has expired keeps its slot',
+    test: freeAgain,
+    edits: [
+      {
+        file: sessions,
+        find: 'this.openCount--;\n      this.freeSlot(session);',
+        replace: 'this.openCount--;',
+      },
+    ],
+  },
+  {
+    id: 'SL4',
+    name: 'a closed session frees its slot again when it is forgotten, so that it is given twice',
+    test: freeAgain,
+    edits: [{ file: sessions, find: '    session.claim = undefined;\n', replace: '' }],
+  },
+  {
+    id: 'SL5',
+    name: 'the slots of sessions that were read from the store count as free',
+    edits: [
+      {
+        file: sessions,
+        find: '    this.bytes += bytesOfOutcomes(session);',
+        replace:
+          'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
+      },
+    ],
+  },
+  {
+    id: 'SL6',
+    name: 'a client keeps the slot for its next session',
+    test: ofEngine('are not kept for the next session, and learned from any of its answers'),
+    edits: [
+      {
+        file: 'client/engine/sessions.ts',
+        find: '    this.current = session;\n',
+        replace: '    session.claim = this.last?.claim;\n    this.current = this.last = session;\n',
+      },
+    ],
+  },
+  {
+    id: 'SL7',
+    name: 'sessions get slots below the format level of slots',
+    test: ofTable('changes nothing below it: hash and record are those that the version before has made'),
+    edits: [
+      {
+        file: 'kv/execute.ts',
+        find: "if (!this.isKnownTo(run, 'sessionSlot')) return undefined;",
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'SL8',
+    name: 'a leader that has not applied the raise takes a command by slot',
+    test: {
+      file: 'test/sim/thieves.test.ts',
+      name: 'has a write by slot sent again as long as it has not applied the raise',
+    },
+    edits: [
+      {
+        file: 'server/front/level-check.ts',
+        find: 'formatLevel < commandLevels.sessionSlot &&',
+        replace: 'false &&',
+      },
+    ],
+  },
+  {
+    id: 'SL9',
+    name: 'a client of an older version is told its slot',
+    test: {
+      file: 'test/server/requests.test.ts',
+      name: 'the slot of a session is told with an outcome of it, to who can read it and does not know it',
+    },
+    edits: [{ file: 'server/front/requests.ts', find: ' || !caller.knowsSlots', replace: '' }],
+  },
+  {
+    id: 'SL10',
+    name: 'a node of an older version is sent a command by slot',
+    test: ofEngine('are not sent to a node of a version that could not read them'),
+    edits: [{ file: 'client/engine/dispatcher.ts', find: 'request.session?.forgetSlot();', replace: ';' }],
+  },
+];
