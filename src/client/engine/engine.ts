@@ -15,7 +15,7 @@ import type { ClientEnv, ClientEvent, ClientNetworkHandler, ConnectedNode } from
 import { Dispatcher } from './dispatcher.js';
 import { givenUp, remark, timedOut } from './failures.js';
 import { resolveLimits, type ClientLimits } from './limits.js';
-import { elapsedMs, momentOf, type Moment } from './liveness.js';
+import { momentOf, msBetween, type Moment } from './liveness.js';
 import { RequestQueues } from './request-queues.js';
 import {
   createRequest,
@@ -132,7 +132,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   /** What has passed since, also while this machine was suspended. */
   elapsedMs(since: Moment): number {
-    return elapsedMs(this.context.env.clock, since);
+    return msBetween(since, this.moment());
   }
 
   /** A random integer 1 .. 2^53-1. */

@@ -145,6 +145,6 @@ export function momentOf(clock: Clock): Moment {
   return { nowMs: clock.nowMs(), wallMs: clock.wallMs() };
 }
 
-export function elapsedMs(clock: Clock, since: Moment): Millis {
-  return Math.max(clock.nowMs() - since.nowMs, clock.wallMs() - since.wallMs);
+export function msBetween(since: Moment, now: Moment): Millis {
+  return Math.max(now.nowMs - since.nowMs, now.wallMs - since.wallMs);
 }

@@ -12,8 +12,8 @@ import { storeLimits } from '../engine/limits.js';
 export interface KeptLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
-  /** What is left of its time by this client's clocks; 0: it is over, or was ended. */
-  readonly remainingMs: number;
+  /** What is left of its time at this moment, the present; 0: it is over, or was ended. */
+  remainingAt(now: Moment): number;
   /** The cluster has kept it, by a write that was sent then. */
   kept(sent: Moment): void;
   /** It could not be kept, and may yet be. */
@@ -45,10 +45,16 @@ export class LeaseKeeper {
   }
 
   #send(leases: readonly KeptLease[]): void {
-    const alive = leases.filter(({ remainingMs }) => remainingMs > 0);
-    if (alive.length === 0) return;
     const sent = this.#engine.moment();
-    const timeoutMs = Math.ceil(Math.min(...alive.map(({ remainingMs }) => remainingMs)));
+    const alive: KeptLease[] = [];
+    let timeoutMs = Infinity;
+    for (const lease of leases) {
+      const leftMs = lease.remainingAt(sent);
+      if (leftMs === 0) continue;
+      alive.push(lease);
+      timeoutMs = Math.min(timeoutMs, Math.ceil(leftMs));
+    }
+    if (alive.length === 0) return;
     const operation = { kind: 'keepLeases', leaseIds: alive.map(({ id }) => id) } as const;
     this.#engine.submit({ kind: 'write', operation }, timeoutMs, (answer) => {
       if (answer instanceof KvorumError || answer.kind !== 'written') {

@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
-import type { Moment } from '../engine/liveness.js';
+import { msBetween, type Moment } from '../engine/liveness.js';
 import type { Alarm } from '../engine/timer-queue.js';
 import type { CallOptions, WriteOptions } from '../options.js';
 import type { KeptLease, LeaseKeeper } from './keeper.js';
@@ -86,8 +86,12 @@ export class OpenLease implements Lease, KeptLease {
   }
 
   get remainingMs(): number {
+    return this.remainingAt(this.#engine.moment());
+  }
+
+  remainingAt(now: Moment): number {
     if (this.#end !== undefined) return 0;
-    const leftMs = this.#lifeMs - this.#engine.elapsedMs(this.#confirmed);
+    const leftMs = this.#lifeMs - msBetween(this.#confirmed, now);
     if (leftMs > 0) return leftMs;
     this.#lose('could not be kept in time');
     return 0;
