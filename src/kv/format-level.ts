@@ -18,8 +18,11 @@ export type LevelledKind = ClientOperation['kind'] | LaterPart | Exclude<Command
 /**
  * `principal`: what the leader adds to a command. Below its level it adds none, and refuses nothing.
  * `sessionSlot`: what a session is given when it is opened, and commands that name it by that.
+ * `deadlinePages`: how the deadlines of leases that are kept are stored.
  */
-export type CommandLevels = Readonly<Record<LevelledKind | 'principal' | 'sessionSlot', number>>;
+export type CommandLevels = Readonly<
+  Record<LevelledKind | 'principal' | 'sessionSlot' | 'deadlinePages', number>
+>;
 
 /** The levels that this software reads and writes. */
 export const formatLevels = { min: 1, max: 6 } as const;
@@ -45,6 +48,7 @@ export const commandLevels: CommandLevels = {
   guard: 3,
   principal: 4,
   sessionSlot: 6,
+  deadlinePages: 6,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,

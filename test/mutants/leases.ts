@@ -5,6 +5,7 @@ import type { Mutant } from './mutant.js';
 
 const executor = 'kv/execute.ts';
 const table = 'kv/tables/leases.ts';
+const pages = 'kv/tables/deadline-pages.ts';
 const clusterClock = 'server/replica/cluster-clock.ts';
 const keeper = 'client/leases/keeper.ts';
 const line = 'client/recipes/line.ts';
@@ -97,13 +98,52 @@ export const leaseMutants: readonly Mutant[] = [
     ],
   },
   {
+    id: 'QP1',
+    name: 'a start forgets the deadlines in pages',
+    test: {
+      file: 'test/kv/deadline-pages.test.ts',
+      name: 'leases that are kept take a record for each page, and have their deadlines after a start',
+    },
+    edits: [{ file: pages, find: 'lease.deadlineMs = deadlineMs;', replace: '' }],
+  },
+  {
+    id: 'QP2',
+    name: 'a lease that has ended stays in its page',
+    test: {
+      file: 'test/kv/deadline-pages.test.ts',
+      name: 'records and their hash are the same wherever groups end and nodes start',
+    },
+    edits: [{ file: table, find: 'this.pages.remove(lease);', replace: '' }],
+  },
+  {
+    id: 'QP3',
+    name: 'the record of a lease has the deadline of whenever it is written',
+    test: {
+      file: 'test/kv/deadline-pages.test.ts',
+      name: 'records and their hash are the same wherever groups end and nodes start',
+    },
+    edits: [
+      {
+        file: table,
+        find: 'encodeTimes(lease, lease.recordDeadlineMs)',
+        replace: 'encodeTimes(lease, lease.deadlineMs)',
+      },
+    ],
+  },
+  {
+    id: 'QP4',
+    name: 'pages are written at a level that older software reads',
+    test: { file: 'test/kv/deadline-pages.test.ts', name: 'a state of an earlier level gets no page' },
+    edits: [{ file: table, find: 'hasPages && this.pages.note(lease)', replace: 'this.pages.note(lease)' }],
+  },
+  {
     id: 'G6',
     name: 'a holder believes its monotonic clock alone',
     test: {
       file: 'test/client/fences.test.ts',
       name: 'a holder whose clock was suspended with it writes nothing more (Jepsen, etcd 3.4.3)',
     },
-    edits: [{ file: 'client/engine/liveness.ts', find: ', clock.wallMs() - since.wallMs)', replace: ')' }],
+    edits: [{ file: 'client/engine/liveness.ts', find: ', now.wallMs - since.wallMs)', replace: ')' }],
   },
   {
     id: 'G1',

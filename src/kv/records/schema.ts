@@ -8,6 +8,7 @@
 //   S/<session id>       one client session
 //   R/<revision>         when it was written (tables/moments.ts)
 //   E/<lease id>         one lease; E/<lease id><key>: a key that ends with it (tables/leases.ts)
+//   E/<0xff><page>       the deadlines of leases that were kept (tables/deadline-pages.ts)
 //   C/members            who the members are (tables/configuration.ts)
 //   M/applied            what the store is the state of; last in every batch
 //   M/removal            how much of what compaction made superfluous is gone from this store

@@ -12,6 +12,14 @@ import type { RecordKind } from '../records/record-kind.js';
 import { corrupt, leasePrefix, readNumber, rotten } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
+import {
+  DeadlinePages,
+  decodePage,
+  encodePage,
+  isPageKey,
+  type Deadline,
+  type PagedLease,
+} from './deadline-pages.js';
 import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
@@ -27,8 +35,10 @@ export interface Lease {
   readonly keyBytes: number;
 }
 
-interface OwnLease extends Lease {
+interface OwnLease extends Lease, PagedLease {
   deadlineMs: number;
+  /** What its own record says: the deadline from before a page had it. */
+  recordDeadlineMs: number;
   readonly keys: Set<ByteString>;
   keyBytes: number;
   /** What the keys of its records begin with. */
@@ -40,9 +50,11 @@ interface OwnLease extends Lease {
   storedLow: number;
 }
 
-/** One record: a lease, or a key that ends with it. */
+/** One record: a lease, a key that ends with it, or a page with the deadlines of leases that were kept. */
 export type LeaseRecord =
-  ({ readonly kind: 'lease' } & Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>) | { readonly kind: 'key' };
+  | ({ readonly kind: 'lease' } & Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>)
+  | { readonly kind: 'key' }
+  | { readonly kind: 'page'; readonly deadlines: readonly Deadline[] };
 
 /** Why a lease cannot be used. */
 export type LeaseRefusal = Extract<KeptCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
@@ -63,6 +75,7 @@ export class LeaseTable implements ReplicatedTable {
   /** They end by a command of their own, which deletes their keys too. */
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, OwnLease>();
+  private readonly pages = new DeadlinePages(this.hash);
   /** Ascending. */
   private readonly ids: LeaseId[] = [];
   /** Changed since the last group, in the order of their first change. */
@@ -80,7 +93,7 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   get groupBytes(): number {
-    return this.touchedBytes;
+    return this.touchedBytes + this.pages.groupBytes;
   }
 
   get(id: LeaseId): Lease | undefined {
@@ -111,12 +124,17 @@ export class LeaseTable implements ReplicatedTable {
     return 'OK';
   }
 
-  /** Its time begins anew. False: there is no such lease that is the principal's. */
-  keep(id: LeaseId, nowMs: number, principal: PrincipalName | undefined): boolean {
+  /**
+   * Its time begins anew. False: there is no such lease that is the principal's. `hasPages`: the state is of
+   * a level that has pages of deadlines.
+   */
+  keep(id: LeaseId, nowMs: number, principal: PrincipalName | undefined, hasPages: boolean): boolean {
     const lease = this.leases.get(id);
     if (lease === undefined) return false;
     if (!mayUse(lease.owner, principal)) return false;
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
+    if (hasPages && this.pages.note(lease)) return true;
+    lease.recordDeadlineMs = lease.deadlineMs;
     this.touch(lease);
     return true;
   }
@@ -169,6 +187,7 @@ export class LeaseTable implements ReplicatedTable {
   remove(id: LeaseId): void {
     const lease = this.own(id);
     this.leases.delete(id);
+    this.pages.remove(lease);
     this.ids.splice(this.placeOf(id), 1);
     this.bytes -= leaseBytes + ownerBytes(lease.owner);
     this.touch(lease);
@@ -187,7 +206,7 @@ export class LeaseTable implements ReplicatedTable {
         operations.push({ type: 'delete', key: storeKey });
         continue;
       }
-      const value = encodeTimes(lease);
+      const value = encodeTimes(lease, lease.recordDeadlineMs);
       operations.push({ type: 'put', key: storeKey, value });
       this.noteStored(lease, value);
     }
@@ -202,12 +221,14 @@ export class LeaseTable implements ReplicatedTable {
         this.hash.subtract(...hashTableRecord(storeKey, keyRecord));
       }
     }
+    this.pages.takeOperations(operations);
     this.touched = [];
     this.touchedKeys.clear();
     this.touchedBytes = 0;
   }
 
   restore(storeKey: ByteString, record: Uint8Array): void {
+    if (isPageKey(storeKey)) return this.pages.restore(storeKey, record, this.leases);
     const id = idOf(storeKey);
     const content = decodeLease(storeKey, record);
     if (content.kind === 'lease') {
@@ -290,6 +311,8 @@ function newLease(
     owner,
     ttlMs,
     deadlineMs,
+    recordDeadlineMs: deadlineMs,
+    page: undefined,
     keys: new Set(),
     keyBytes: 0,
     storeKey: storeKeyOf(id),
@@ -311,15 +334,12 @@ function idOf(storeKey: ByteString): LeaseId {
 }
 
 function encodeLease(record: LeaseRecord): Uint8Array {
-  return record.kind === 'key' ? keyRecord : encodeTimes(record);
+  if (record.kind === 'page') return encodePage(record.deadlines);
+  return record.kind === 'key' ? keyRecord : encodeTimes(record, record.deadlineMs);
 }
 
 /** u64 ttlMs, u64 deadlineMs, the owner if it has one; of a key: nothing, all is in the key of the record. */
-function encodeTimes({
-  ttlMs,
-  deadlineMs,
-  owner,
-}: Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>): Uint8Array {
+function encodeTimes({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineMs: number): Uint8Array {
   const bytes = pooledBytes(storedBytes + ownerBytes(owner));
   writeNumber(bytes, ttlMs, 0);
   writeNumber(bytes, deadlineMs, 8);
@@ -331,6 +351,7 @@ const keyRecord: Uint8Array = sealRecord(Buffer.alloc(checkBytes));
 
 /** Throws CORRUPT. */
 function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {
+  if (isPageKey(storeKey)) return { kind: 'page', deadlines: decodePage(storeKey, record) };
   idOf(storeKey);
   const bytes = asBuffer(record);
   const isLease = storeKey.length === storeKeyLength;

@@ -12,9 +12,10 @@ export const keepLeases: OperationRule<KeepLeasesOperation> = {
     // No key.
   },
 
-  apply({ change, tables }, { clusterTimeMs, principal }, { leaseIds }) {
+  apply({ change, tables, software }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {
+    const hasPages = software.commandLevels.deadlinePages <= formatLevel;
     let kept = 0;
-    for (const id of leaseIds) if (tables.leases.keep(id, clusterTimeMs, principal)) kept++;
+    for (const id of leaseIds) if (tables.leases.keep(id, clusterTimeMs, principal, hasPages)) kept++;
     return change.result('OK', kept);
   },
 };

@@ -1,0 +1,173 @@
+// The deadlines of leases that were kept, many in one record. Leases are kept again and again, and with a
+// record for each, 50,000 of 5 s took a tenth of a processor on every node for writing them. Which page has
+// a lease must follow from the entries alone, like all that a table stores. Bounded by `pageCount` and
+// `pageLeasesMax`.
+
+import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
+import type { LeaseId } from '../commands.js';
+import { checkBytes, isSealed, sealRecord } from '../records/record-check.js';
+import { corrupt, leasePrefix, readNumber, rotten } from '../records/schema.js';
+import type { ContentHash } from '../state-hash.js';
+import type { StoreOperation } from '../store.js';
+import { hashTableRecord } from './table.js';
+
+export interface Deadline {
+  readonly id: LeaseId;
+  readonly deadlineMs: number;
+}
+
+/** A lease, as far as pages know it. */
+export interface PagedLease extends Deadline {
+  deadlineMs: number;
+  /** Has its deadline, which goes over that in its own record. */
+  page: Page | undefined;
+}
+
+export interface Page {
+  readonly storeKey: ByteString;
+  /** By ascending ids. */
+  readonly leases: PagedLease[];
+  /** Changed since the last group. */
+  isTouched: boolean;
+  /** Hash of its record as the last group left it; `undefined` when it has none. */
+  stored: readonly [high: number, low: number] | undefined;
+}
+
+// Part of the format. Ids are drawn at random, so a full table has some 50 leases in a page; whoever draws
+// ids of one page fills it, and the rest of them have their deadlines in their own records.
+export const pageCount = 2_048;
+export const pageLeasesMax = 256;
+
+/** No id begins so: pages come behind all leases, and are read after them. */
+const pagePrefix = `${leasePrefix}\xff`;
+/** u64 id, u64 deadlineMs. */
+const deadlineBytes = 16;
+
+export class DeadlinePages {
+  private readonly hash: ContentHash;
+  private readonly pages = new Map<number, Page>();
+  private touched: Page[] = [];
+  private touchedBytes = 0;
+
+  /** `hash`: of the table that they are records of. */
+  constructor(hash: ContentHash) {
+    this.hash = hash;
+  }
+
+  get groupBytes(): number {
+    return this.touchedBytes;
+  }
+
+  /** The lease has a new deadline. False: its page is full, and does not have it. */
+  note(lease: PagedLease): boolean {
+    const page = lease.page ?? this.pageOf(lease.id % pageCount);
+    if (lease.page === undefined) {
+      if (page.leases.length >= pageLeasesMax) return false;
+      page.leases.splice(page.leases.findLastIndex(({ id }) => id < lease.id) + 1, 0, lease);
+      lease.page = page;
+    }
+    this.touch(page);
+    return true;
+  }
+
+  /** The lease has ended. */
+  remove(lease: PagedLease): void {
+    const { page } = lease;
+    if (page === undefined) return;
+    page.leases.splice(page.leases.indexOf(lease), 1);
+    this.touch(page);
+  }
+
+  takeOperations(operations: StoreOperation[]): void {
+    for (const page of this.touched) {
+      const { storeKey: key, leases, stored } = page;
+      page.isTouched = false;
+      page.stored = undefined;
+      if (stored !== undefined) this.hash.subtract(...stored);
+      if (leases.length > 0) {
+        const value = encodePage(leases);
+        operations.push({ type: 'put', key, value });
+        this.noteStored(page, value);
+      } else if (stored !== undefined) {
+        operations.push({ type: 'delete', key });
+      }
+    }
+    this.touched = [];
+    this.touchedBytes = 0;
+  }
+
+  /** Gives the leases that were read before their deadlines. Throws CORRUPT. */
+  restore(storeKey: ByteString, record: Uint8Array, leases: ReadonlyMap<LeaseId, PagedLease>): void {
+    const page = this.pageOf(numberOf(storeKey));
+    for (const { id, deadlineMs } of decodePage(storeKey, record)) {
+      const lease = leases.get(id);
+      if (lease === undefined) throw corrupt(storeKey, `has the deadline of lease ${id}, which is not there`);
+      lease.deadlineMs = deadlineMs;
+      lease.page = page;
+      page.leases.push(lease);
+    }
+    this.noteStored(page, record);
+  }
+
+  private pageOf(number: number): Page {
+    let page = this.pages.get(number);
+    if (page === undefined) {
+      const storeKey = pagePrefix + String.fromCharCode(number >> 8, number & 0xff);
+      page = { storeKey, leases: [], isTouched: false, stored: undefined };
+      this.pages.set(number, page);
+    }
+    return page;
+  }
+
+  private touch(page: Page): void {
+    if (page.isTouched) return;
+    page.isTouched = true;
+    this.touched.push(page);
+    this.touchedBytes += page.storeKey.length + page.leases.length * deadlineBytes + checkBytes;
+  }
+
+  private noteStored(page: Page, record: Uint8Array): void {
+    page.stored = hashTableRecord(page.storeKey, record);
+    this.hash.add(...page.stored);
+  }
+}
+
+/** Of the keys in the folder of leases. */
+export function isPageKey(storeKey: ByteString): boolean {
+  return storeKey.startsWith(pagePrefix);
+}
+
+function numberOf(storeKey: ByteString): number {
+  if (storeKey.length !== pagePrefix.length + 2) throw corrupt(storeKey, 'names no page of deadlines');
+  return (storeKey.charCodeAt(pagePrefix.length) << 8) | storeKey.charCodeAt(pagePrefix.length + 1);
+}
+
+export function encodePage(deadlines: readonly Deadline[]): Uint8Array {
+  const bytes = Buffer.allocUnsafe(deadlines.length * deadlineBytes + checkBytes);
+  let at = 0;
+  for (const { id, deadlineMs } of deadlines) {
+    writeNumber(bytes, id, at);
+    writeNumber(bytes, deadlineMs, at + 8);
+    at += deadlineBytes;
+  }
+  return sealRecord(bytes);
+}
+
+/** Throws CORRUPT. */
+export function decodePage(storeKey: ByteString, record: Uint8Array): readonly Deadline[] {
+  const number = numberOf(storeKey);
+  const bytes = asBuffer(record);
+  const count = (bytes.length - checkBytes) / deadlineBytes;
+  if (!Number.isInteger(count) || count < 1 || count > pageLeasesMax) {
+    throw corrupt(storeKey, `has ${bytes.length} bytes, which are not 1 .. ${pageLeasesMax} deadlines`);
+  }
+  if (!isSealed(bytes)) throw rotten(storeKey);
+  const deadlines: Deadline[] = [];
+  for (let at = 0; deadlines.length < count; at += deadlineBytes) {
+    const id = readNumber(bytes, at, storeKey);
+    const isInPlace = id % pageCount === number && id > (deadlines.at(-1)?.id ?? 0);
+    if (!isInPlace) throw corrupt(storeKey, `has lease ${id} at byte ${at}, where it does not belong`);
+    deadlines.push({ id, deadlineMs: readNumber(bytes, at + 8, storeKey) });
+  }
+  return deadlines;
+}

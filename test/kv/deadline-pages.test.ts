@@ -1,0 +1,137 @@
+// The deadlines of leases that are kept, as the store has them: in pages, the same wherever groups end.
+
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import type { ByteString } from '../../src/base/bytes.js';
+import type { StoreOperation } from '../../src/kv/store.js';
+import { encodePage, isPageKey, pageCount, pageLeasesMax } from '../../src/kv/tables/deadline-pages.js';
+import { leaseRecord, LeaseTable } from '../../src/kv/tables/leases.js';
+import { Bench, machineOf, plainSoftware } from './helpers.js';
+
+const ttlMs = 5_000;
+
+/** A table, and the records that its groups have left. */
+class Stored {
+  table = new LeaseTable();
+  readonly records = new Map<ByteString, Uint8Array>();
+
+  grant(ids: readonly number[]): void {
+    for (const id of ids) this.table.grant(id, ttlMs, 0, undefined);
+  }
+
+  keep(ids: readonly number[], nowMs: number, hasPages = true): void {
+    for (const id of ids) this.table.keep(id, nowMs, undefined, hasPages);
+  }
+
+  write(): readonly StoreOperation[] {
+    const operations: StoreOperation[] = [];
+    this.table.takeOperations(operations);
+    for (const operation of operations) {
+      if (operation.type === 'put') this.records.set(operation.key, Buffer.from(operation.value));
+      else this.records.delete(operation.key);
+    }
+    return operations;
+  }
+
+  restart(): void {
+    this.write();
+    this.table = new LeaseTable();
+    for (const [key, record] of this.sorted) this.table.restore(key, record);
+  }
+
+  get sorted(): readonly [ByteString, Uint8Array][] {
+    return [...this.records].sort(([a], [b]) => (a < b ? -1 : 1));
+  }
+
+  get deadlines(): readonly number[] {
+    return this.table.after(0, Infinity).map(({ deadlineMs }) => deadlineMs);
+  }
+}
+
+/** Ids that all belong to one page. */
+function idsOfPage(count: number): number[] {
+  return Array.from({ length: count }, (_, at) => 7 + at * pageCount);
+}
+
+it('leases that are kept take a record for each page, and have their deadlines after a start', () => {
+  const stored = new Stored();
+  const ids = Array.from({ length: 3 * pageCount }, (_, at) => at + 1);
+  stored.grant(ids);
+  stored.write();
+  stored.keep(ids, 1_000);
+  expect(stored.write().length).toBe(pageCount);
+  stored.restart();
+  expect(new Set(stored.deadlines)).toEqual(new Set([1_000 + ttlMs]));
+});
+
+it('a lease whose page is full has its deadline in its own record', () => {
+  const stored = new Stored();
+  const ids = idsOfPage(pageLeasesMax + 2);
+  stored.grant(ids);
+  stored.write();
+  stored.keep(ids, 1_000);
+  expect(stored.write().map(({ key }) => isPageKey(key))).toEqual([false, false, true]);
+  stored.restart();
+  expect(new Set(stored.deadlines)).toEqual(new Set([1_000 + ttlMs]));
+});
+
+it('a state of an earlier level gets no page', () => {
+  const bench = new Bench();
+  const software = { formatLevelMax: 2, commandLevels: { ...plainSoftware.commandLevels, deadlinePages: 2 } };
+  bench.machine = machineOf(bench.store, software);
+  bench.machine.load(() => undefined);
+  bench.store.drain();
+  const pagesAfterKeeping = (): number => {
+    bench.run({ kind: 'keepLeases', leaseIds: [1] });
+    bench.write();
+    return [...bench.store.records.keys()].filter(isPageKey).length;
+  };
+  bench.run({ kind: 'grantLease', leaseId: 1, ttlMs });
+  expect(pagesAfterKeeping()).toBe(0);
+  bench.entry({ kind: 'raiseFormat', level: 2 });
+  expect(pagesAfterKeeping()).toBe(1);
+});
+
+it('records and their hash are the same wherever groups end and nodes start', () => {
+  const step = fc.record({
+    what: fc.constantFrom('grant', 'keep', 'keep', 'remove'),
+    id: fc.constantFrom(1, 2, ...idsOfPage(3)),
+    after: fc.constantFrom('nothing', 'write', 'restart'),
+  });
+  const property = fc.property(fc.array(step, { minLength: 20 }), fc.nat(10), (steps, raisedAt) => {
+    const [steady, disturbed] = [new Stored(), new Stored()];
+    steps.forEach(({ what, id, after }, nowMs) => {
+      for (const stored of [steady, disturbed]) {
+        if (what === 'grant') stored.grant([id]);
+        else if (what === 'keep') stored.keep([id], nowMs, nowMs >= raisedAt);
+        else if (stored.table.get(id) !== undefined) stored.table.remove(id);
+      }
+      if (after !== 'nothing') disturbed[after]();
+    });
+    steady.write();
+    disturbed.write();
+    expect(disturbed.sorted).toEqual(steady.sorted);
+    expect(disturbed.deadlines).toEqual(steady.deadlines);
+    expect(disturbed.table.hash).toEqual(steady.table.hash);
+  });
+  fc.assert(property, { numRuns: 300 });
+});
+
+it('a page that is cut, changed, or has a lease that does not belong there is damage', () => {
+  const stored = new Stored();
+  stored.grant(idsOfPage(2));
+  stored.keep(idsOfPage(2), 1_000);
+  stored.write();
+  const [key = '', page = Buffer.of()] = stored.sorted.at(-1) ?? [];
+  const deadlines = idsOfPage(2).map((id) => ({ id, deadlineMs: 1_000 + ttlMs }));
+  expect(leaseRecord.decode(key, page)).toEqual({ kind: 'page', deadlines });
+  const damaged = [
+    ...Array.from(page.keys(), (length) => page.subarray(0, length)),
+    ...Array.from(page.keys(), (at) => page.map((byte, place) => (place === at ? byte ^ 1 : byte))),
+    encodePage([...deadlines].reverse()),
+    encodePage([{ id: 8, deadlineMs: 1 }]),
+  ];
+  for (const record of damaged) expect(() => leaseRecord.decode(key, record)).toThrow(/of the store/);
+  expect(() => leaseRecord.decode(`${key}x`, page)).toThrow(/names no page/);
+  expect(() => new LeaseTable().restore(key, page)).toThrow(/lease 7, which is not there/);
+});
