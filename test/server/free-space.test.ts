@@ -5,7 +5,7 @@ import { mebibyte } from '../../src/base/settings.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import type { ServerEnv } from '../../src/server/events.js';
 import { FreeSpace } from '../../src/server/space/free-space.js';
-import { sparesMaxOf } from '../../src/server/space/log-retention.js';
+import { spareSegmentsMaxOf } from '../../src/server/space/log-retention.js';
 
 const { segmentBytes } = defaultNodeConfig.wal;
 
@@ -36,7 +36,7 @@ test.each([
 });
 
 test('the log keeps as many spares as a cut takes, and one more', () => {
-  expect(sparesMaxOf(defaultNodeConfig)).toBe(3);
+  expect(spareSegmentsMaxOf(defaultNodeConfig)).toBe(3);
   const wal = { ...defaultNodeConfig.wal, segmentBytes: 16 * mebibyte };
-  expect(sparesMaxOf({ ...defaultNodeConfig, wal })).toBe(9);
+  expect(spareSegmentsMaxOf({ ...defaultNodeConfig, wal })).toBe(9);
 });

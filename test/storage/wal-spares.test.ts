@@ -111,8 +111,11 @@ describe('segments that were cut off', () => {
     const { world, wal } = withSpares();
     expect(wal.logBytes).toBeLessThan(3 * segmentBytes);
     world.advance(59_000);
+    wal.noteRoom(false);
     expect(wal.spareBytes).toBe(3 * segmentBytes);
     world.advance(1_000);
+    wal.noteRoom(false);
+    world.advance(0);
     expect(sparesIn(world)).toHaveLength(1);
     expect(wal.spareBytes).toBe(segmentBytes);
   });

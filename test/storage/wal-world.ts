@@ -97,7 +97,7 @@ export class World {
       nodeId: 'n1',
       segmentBytes: 8_192,
       quotaBytes: 1e9,
-      sparesMax: 3,
+      spareSegmentsMax: 3,
       recentEntriesBytesMax: 1e9,
       appliedIndexFloor: 0,
       onFailure: (error) => this.failures.push(error),

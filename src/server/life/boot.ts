@@ -25,6 +25,7 @@ import {
   type OtherHistory,
 } from '../../storage/folder/damage.js';
 import { openDataFolder } from '../../storage/folder/data-folder.js';
+import { removeSpares } from '../../storage/wal/spares.js';
 import { createWal, openWal, walExists, type LogBase, type Wal } from '../../storage/wal/wal.js';
 import { encodeFormation, type Formation } from '../../wire/commands/entry-codec.js';
 import { decodeMembers } from '../../wire/commands/members.js';
@@ -39,7 +40,7 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { Diverged } from '../replica/divergence.js';
 import { checkLogLevels } from '../replica/entry-checks.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
-import { sparesMaxOf } from '../space/log-retention.js';
+import { spareSegmentsMaxOf } from '../space/log-retention.js';
 
 /** The data folder without its store and log. */
 export interface Folder {
@@ -98,6 +99,8 @@ export function openFolder({ env, nodeId, name = nodeId, software }: BootOptions
   if (noted === undefined) clearNote(disk);
   const damage = damageNoted(disk, current, noted);
   clearLog(disk, nextLogName(current));
+  // Not only when the log is opened: the store is opened before it, and on a full disk needs their room.
+  removeSpares(disk, current.log);
   return { instanceId, record, current, damage };
 }
 
@@ -183,7 +186,7 @@ export function openLog(
     timers: env.timers,
     report: env.report,
     quotaBytes: config.wal.quotaBytes,
-    sparesMax: sparesMaxOf(config),
+    spareSegmentsMax: spareSegmentsMaxOf(config),
     recentEntriesBytesMax: config.raft.entryCacheBytesMax,
     appliedIndexFloor,
     onFailure,

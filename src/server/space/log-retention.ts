@@ -35,7 +35,7 @@ const sendsLimit = 4;
  * How many segments the log keeps to use them again: what a cut by bytes takes, and one for a cut that comes
  * late. As many are needed until the next cut.
  */
-export function sparesMaxOf({ snapshot, wal }: Pick<NodeConfig, 'snapshot' | 'wal'>): number {
+export function spareSegmentsMaxOf({ snapshot, wal }: Pick<NodeConfig, 'snapshot' | 'wal'>): number {
   return Math.ceil(snapshot.logBytesMax / 2 / wal.segmentBytes) + 1;
 }
 

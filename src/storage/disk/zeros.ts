@@ -26,3 +26,11 @@ export function writeZeros(file: DiskFile, bytes: number, done: Done): void {
   };
   fill(0);
 }
+
+/** Writes zeros from `from` to `to`, without a sync. */
+export function zeroFill(file: DiskFile, from: number, to: number): void {
+  const zeros = Buffer.alloc(Math.min(zeroPieceBytes, Math.max(0, to - from)));
+  for (let offset = from; offset < to; offset += zeros.length) {
+    file.writeSync(offset, zeros.subarray(0, Math.min(zeros.length, to - offset)));
+  }
+}

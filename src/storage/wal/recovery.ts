@@ -12,6 +12,7 @@ import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { HardState, LogEntry, LogIndex } from '../../raft/types.js';
+import { zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { SegmentBatches, type Batch } from './batches.js';
 import {
@@ -36,7 +37,6 @@ import {
   listSegments,
   removeUnfinished,
   segmentPath,
-  zeroFill,
   type Segment,
   type SegmentOptions,
 } from './segments.js';

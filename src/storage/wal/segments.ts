@@ -5,9 +5,19 @@
 // (spares.ts) where there is one, by the same steps. Must never hold up the log while a ready segment exists.
 
 import { defined } from '../../base/assert.js';
-import type { Disk, DiskFile, Done, Entropy, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
+import type {
+  Clock,
+  Disk,
+  DiskFile,
+  Done,
+  Entropy,
+  NodeId,
+  Report,
+  TimerHandle,
+  Timers,
+} from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { writeZeros } from '../disk/zeros.js';
+import { writeZeros, zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed, type SegmentHeader } from './format.js';
 import { Spares } from './spares.js';
@@ -99,10 +109,11 @@ export function diskFailure(action: string, path: string, offset: number, cause:
 }
 
 export interface PoolOptions extends SegmentOptions {
+  readonly clock: Clock;
   readonly timers: Timers;
   readonly report: Report<StorageEvent>;
   /** Segments that were cut off and wait to be used again, at most. */
-  readonly sparesMax: number;
+  readonly spareSegmentsMax: number;
   /** A segment can be taken now, or it turned out that there is no room for one. */
   readonly onChange: () => void;
   /**
@@ -207,7 +218,7 @@ export class SegmentPool {
 
   /** One that becomes a ready segment at once is always wanted: on a full disk there may be no other. */
   private get sparesWanted(): number {
-    return Math.max(this.isRoomScarce ? 0 : this.options.sparesMax, readySegments - this.ready.length);
+    return Math.max(this.isRoomScarce ? 0 : this.options.spareSegmentsMax, readySegments - this.ready.length);
   }
 
   private closeReady(): void {
@@ -321,9 +332,6 @@ function runSteps(steps: readonly Step[], done: Done): void {
   next(undefined);
 }
 
-/** Zeros are written in pieces of this size. */
-const zeroPieceBytes = 1024 * 1024;
-
 /**
  * Makes the first segment, with its first batch, while a node opens. It has its name only once it is whole
  * and synced: a crash before leaves no log, a crash after a whole one. Throws `DISK`.
@@ -357,14 +365,6 @@ export function createFirstSegment(
     disk.syncDirectorySync(directory);
   } catch (error) {
     throw KvorumError.is(error) ? error : diskFailure('creation of', path, 0, error);
-  }
-}
-
-/** Writes zeros from `from` to `to`, without a sync. */
-export function zeroFill(file: DiskFile, from: number, to: number): void {
-  const zeros = Buffer.alloc(Math.min(zeroPieceBytes, Math.max(0, to - from)));
-  for (let offset = from; offset < to; offset += zeros.length) {
-    file.writeSync(offset, zeros.subarray(0, Math.min(zeros.length, to - offset)));
   }
 }
 

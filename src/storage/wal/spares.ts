@@ -2,7 +2,7 @@
 // their old batches, under names that are no part of the log. Must never be relied on: whatever a crash
 // leaves of them is removed at the next start.
 
-import type { Disk, Done, Millis, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, Disk, Done, Millis } from '../../base/env.js';
 
 const spareEnding = '.spare';
 /** When none has come or was taken for so long, all but one are removed: that one serves a light load. */
@@ -23,7 +23,7 @@ export function removeSpares(disk: Disk, directory: string): void {
 export interface SparesOptions {
   readonly disk: Disk;
   readonly directory: string;
-  readonly timers: Timers;
+  readonly clock: Clock;
   /** A spare could not be removed. */
   readonly onFailure: (path: string, error: Error) => void;
 }
@@ -35,7 +35,8 @@ export class Spares {
   /** To be removed, one at a time: freeing the space of a file takes long. */
   private readonly surplus: string[] = [];
   private removing = false;
-  private unusedTimer: TimerHandle | undefined;
+  /** When one came or was taken last. */
+  private usedAtMs: Millis = 0;
   private closeDone: (() => void) | undefined;
 
   constructor(options: SparesOptions) {
@@ -55,42 +56,27 @@ export class Spares {
   /** The name must be durable: else a crash could bring back the old one, for a file that was zeroed. */
   add(path: string): void {
     this.kept.push(path);
-    this.noteUse();
+    this.usedAtMs = this.options.clock.nowMs();
   }
 
   /** The path of a spare, which is the caller's from now on; `undefined` when there is none. */
   take(): string | undefined {
     const path = this.kept.pop();
-    this.noteUse();
+    this.usedAtMs = this.options.clock.nowMs();
     return path;
   }
 
-  /** Removes the others in the background. */
+  /** Removes the others in the background, and more where they are not used. */
   keepOnly(count: number): void {
-    this.surplus.push(...this.kept.splice(count));
+    const isUnused = this.options.clock.nowMs() - this.usedAtMs >= unusedMs;
+    this.surplus.push(...this.kept.splice(isUnused ? Math.min(count, 1) : count));
     this.removeNext();
   }
 
   /** Removes all; `done` comes, perhaps at once, when that is over. */
   close(done: () => void): void {
-    this.clearTimer();
     this.closeDone = done;
     this.keepOnly(0);
-  }
-
-  private noteUse(): void {
-    this.clearTimer();
-    if (this.kept.length > 1) this.unusedTimer = this.options.timers.set(unusedMs, () => this.onUnused());
-  }
-
-  private onUnused(): void {
-    this.unusedTimer = undefined;
-    this.keepOnly(1);
-  }
-
-  private clearTimer(): void {
-    if (this.unusedTimer !== undefined) this.options.timers.clear(this.unusedTimer);
-    this.unusedTimer = undefined;
   }
 
   private removeNext(): void {

@@ -32,7 +32,7 @@ export interface WalOptions extends SegmentOptions {
   /** `isOverQuota` is true from this size of the log on. */
   readonly quotaBytes: number;
   /** Segments that were cut off and wait to be used again, at most. */
-  readonly sparesMax: number;
+  readonly spareSegmentsMax: number;
   /** Payload, with 64 bytes of overhead for each entry, of the entries that `openWal` hands over at most. */
   readonly recentEntriesBytesMax: number;
   /** Applied index of the store: the log must reach it, else it is damaged. */
@@ -241,7 +241,7 @@ export class Wal {
     return index !== undefined && index > this.index.baseIndex ? index : undefined;
   }
 
-  /** While room on the disk is scarce, the log keeps no spares for later. */
+  /** Told now and then. The log keeps no spares while room is scarce, and one while it is idle. */
   noteRoom(isScarce: boolean): void {
     if (!this.closing) this.writer.pool.noteRoom(isScarce);
   }
