@@ -53,7 +53,7 @@ const importTable: Readonly<Record<string, FolderRule>> = {
   client: {
     code: ['base', 'wire', 'certificates', 'backup'],
     types: ['kv'],
-    files: [formatLevels],
+    files: [storeLimits, formatLevels],
     modules: ['node:crypto', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
   },
   sim: { code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client'], modules: [] },

@@ -1,7 +1,7 @@
 // What clients can ask of the replicated state machine, decoded, and what it answers. The bytes are `wire`'s
 // matter. Keys are ByteStrings (see base/bytes.ts); revisions are integers from 1 below 2^53.
 
-import type { ByteString } from '../base/bytes.js';
+import { fromByteString, signedWordAt, type ByteString } from '../base/bytes.js';
 import type { ErrorCode } from '../base/errors.js';
 
 /** Number of a committed write transaction; the store's version. 0 stands before the first write. */
@@ -55,6 +55,14 @@ export interface SessionSlot extends Epoch {
 export interface SlotClaim extends SessionSlot {
   readonly firstIdWord: number;
   readonly secondIdWord: number;
+}
+
+/** What a command must say to be taken for one of the session with this id. */
+export function claimOf(id: SessionId, slot: number, { epochIndex, epochPosition }: Epoch): SlotClaim {
+  const bytes = fromByteString(id);
+  const firstIdWord = signedWordAt(bytes, 0);
+  const secondIdWord = signedWordAt(bytes, 4);
+  return { slot, epochIndex, epochPosition, firstIdWord, secondIdWord };
 }
 
 /** Names the session by its slot. Never with sequence 1. */

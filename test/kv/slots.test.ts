@@ -4,11 +4,17 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { defined } from '../../src/base/assert.js';
 import { Hash64 } from '../../src/base/hash.js';
-import { kvLimits, type ClientOperation, type Command, type SlotClaim } from '../../src/kv/commands.js';
+import {
+  claimOf,
+  kvLimits,
+  type ClientOperation,
+  type Command,
+  type SlotClaim,
+} from '../../src/kv/commands.js';
 import { commandLevels } from '../../src/kv/format-level.js';
 import { sessionKey } from '../../src/kv/records/schema.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
-import { claimOf, Slots } from '../../src/kv/tables/slots.js';
+import { Slots } from '../../src/kv/tables/slots.js';
 import { FakeStore } from './fake-store.js';
 import {
   Bench,

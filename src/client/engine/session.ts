@@ -2,8 +2,13 @@
 // outcomes (dissertation §6.3). It must never acknowledge a sequence whose caller still waits: the state
 // machine then refuses that write as STALE for ever.
 
-import { fromByteString, signedWordAt } from '../../base/bytes.js';
-import type { SessionId, SessionSlot, SessionStamp, SlotClaim } from '../../kv/commands.js';
+import {
+  claimOf,
+  type SessionId,
+  type SessionSlot,
+  type SessionStamp,
+  type SlotClaim,
+} from '../../kv/commands.js';
 import { sessionWindow } from './limits.js';
 
 /**
@@ -73,11 +78,8 @@ export class Session {
   }
 
   /** The answer to one of its writes has told its slot. */
-  learn({ slot, epochIndex, epochPosition }: SessionSlot): void {
-    const id = fromByteString(this.id);
-    const firstIdWord = signedWordAt(id, 0);
-    const secondIdWord = signedWordAt(id, 4);
-    this.claim = { slot, epochIndex, epochPosition, firstIdWord, secondIdWord };
+  learn(told: SessionSlot): void {
+    this.claim = claimOf(this.id, told.slot, told);
   }
 
   /** It is named by its id again, until an answer tells its slot once more. */

@@ -10,6 +10,7 @@ import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import { wordsByNumber } from '../../base/words.js';
 import {
+  claimOf,
   isBySlot,
   kvLimits,
   type Epoch,
@@ -28,7 +29,7 @@ import { corrupt, readNumber, rotten, sessionKey, sessionPrefix, withoutPrefix }
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';
-import { claimOf, isSameClaim, Slots } from './slots.js';
+import { isSameClaim, Slots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 /** `execute`: the command is new; a result: it was executed before and that was its outcome. */

@@ -3,8 +3,7 @@
 // store gives the same slot next as one that has applied every entry.
 
 import { assert } from '../../base/assert.js';
-import { fromByteString, signedWordAt } from '../../base/bytes.js';
-import { kvLimits, type Epoch, type SessionId, type SlotClaim } from '../commands.js';
+import { kvLimits, type SlotClaim } from '../commands.js';
 
 const wordBits = 32;
 const allBits = -1;
@@ -47,14 +46,6 @@ export class Slots<Holder> {
     setBit(this.taken, slot, isTaken);
     setBit(this.full, word, this.taken[word] === allBits);
   }
-}
-
-/** What a command must say to be taken for one of the session with this id. */
-export function claimOf(id: SessionId, slot: number, { epochIndex, epochPosition }: Epoch): SlotClaim {
-  const bytes = fromByteString(id);
-  const firstIdWord = signedWordAt(bytes, 0);
-  const secondIdWord = signedWordAt(bytes, 4);
-  return { slot, epochIndex, epochPosition, firstIdWord, secondIdWord };
 }
 
 /** Of two claims to one slot. */
