@@ -13,7 +13,7 @@ export function getOf(key: ByteString, options: ReadOptions): EngineGet {
     consistency: check.consistencyOf(options.consistency),
     revision: revisionOrNone(options.revision, 'revision'),
     minRevision: revisionOrNone(options.minRevision, 'minRevision'),
-    readFrom: readFromOf(options),
+    readFrom: readFromOrDefault(options),
     key,
   };
 }
@@ -27,7 +27,7 @@ export function getAt(key: ByteString, revision: Revision): EngineGet {
 /** Linearizable for revision 0, the newest; else whatever node has that revision may answer. */
 export function readAt(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
   const consistency = { kind: revision === 0 ? 'linearizable' : 'serializable' } as const;
-  return { consistency, revision, minRevision: revision, readFrom: 'quickest' };
+  return { consistency, revision, minRevision: revision, readFrom: 'leaderOrQuicker' };
 }
 
 export function readOf(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
@@ -35,7 +35,7 @@ export function readOf(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
     consistency: check.consistencyOf(options.consistency),
     revision: revisionOrNone(options.revision, 'revision'),
     minRevision: revisionOrNone(options.minRevision, 'minRevision'),
-    readFrom: readFromOf(options),
+    readFrom: readFromOrDefault(options),
   };
 }
 
@@ -43,6 +43,6 @@ function revisionOrNone(given: Revision | undefined, name: string): Revision {
   return given === undefined ? 0 : check.revisionOf(given, name, 1);
 }
 
-function readFromOf({ readFrom }: ReadOptions): ReadFrom {
-  return readFrom === undefined ? 'quickest' : check.readFromOf(readFrom);
+function readFromOrDefault({ readFrom }: ReadOptions): ReadFrom {
+  return readFrom === undefined ? 'leaderOrQuicker' : check.readFromOf(readFrom);
 }

@@ -100,6 +100,19 @@ test('a node that has fallen silent is not tried', () => {
   expect(Math.max(...reader.timesMs)).toBe(80);
 });
 
+test('a read at a follower that falls silent goes to the leader before the follower is given up', () => {
+  const reader = withFollower();
+  reader.near.isFrozen = true;
+  expect(reader.read(1)[0]).toBe(1);
+  expect(reader.timesMs.at(-1)).toBeLessThan(2_200);
+});
+
+test('a follower that no get has measured for a minute loses the reads', () => {
+  const reader = withFollower();
+  reader.world.run(60_000);
+  expect(reader.read(1)).toEqual([1, 0, 0]);
+});
+
 test('a follower that has become slow loses the reads', () => {
   const reader = withFollower();
   reader.near.getMs = 150;

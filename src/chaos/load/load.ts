@@ -236,7 +236,7 @@ class LogicalClient {
   }
 
   private async get(key: string): Promise<void> {
-    const readFrom = this.prng.chance(0.4) ? 'nearest' : 'leader';
+    const readFrom = this.prng.chance(0.4) ? 'nearest' : undefined;
     const entry = await this.context.perform({ op: 'get', k: key }, async () => {
       const found = await this.client.get(key, { ...this.options, readFrom });
       return { out: { st: 'ok', ...describe(found) }, value: found };

@@ -103,7 +103,7 @@ export class Connections {
     if (request.needsLeader) return leader?.hasRoom(nowMs) === true ? leader : undefined;
     const nearest = request.readFrom === 'nearest';
     if (!nearest && leader !== undefined) {
-      const isFree = request.readFrom === 'quickest' && request.readsNewest;
+      const isFree = request.readFrom === 'leaderOrQuicker' && request.readsNewest;
       const first = isFree ? this.route.first(request, leader, nowMs) : leader;
       if (this.takesFirst(first, request, nowMs)) return first;
       if (first !== leader && this.takesFirst(leader, request, nowMs)) return leader;

@@ -364,6 +364,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onSuspect(connection: Connection): void {
     this.connections.suspected(connection);
+    if (this.connections.isLeaderMissing) return;
+    // Nobody asked for this node, and the leader answers: they need not wait until it is given up.
+    this.sendElsewhere(connection.takeBack(({ readFrom }) => readFrom === 'leaderOrQuicker'));
+    this.dispatcher.schedule();
   }
 
   onUnsent(requests: readonly SentRequest[]): void {
@@ -425,16 +429,21 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     for (const connection of this.connections.all) {
       if (connection === leader) continue;
       const isFormer = connection === former;
-      const taken = connection.takeBack((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status'));
-      for (const request of taken) {
-        request.takenBack();
-        this.queues.add(request);
-      }
+      this.sendElsewhere(
+        connection.takeBack((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
+      );
     }
     for (const request of this.queues.delayed) {
       if (request.cause?.code !== 'OVERLOADED') this.onRetry(request);
     }
     this.dispatcher.schedule();
+  }
+
+  private sendElsewhere(taken: readonly SentRequest[]): void {
+    for (const request of taken) {
+      request.takenBack();
+      this.queues.add(request);
+    }
   }
 
   private tell(event: ClientEvent): void {

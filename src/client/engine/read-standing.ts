@@ -16,7 +16,7 @@ export class ReadStanding {
   /** How many gets went into that, since the node was connected or tried last. */
   samples = 0;
   triedAtMs = -Infinity;
-  private sampledAtMs = -Infinity;
+  sampledAtMs = -Infinity;
   private readonly context: EngineContext;
   private isBehindUntilMs = -Infinity;
 
@@ -84,6 +84,8 @@ const enterShare = 0.7;
 const savedMsMin = 5;
 /** … and until it takes this share of the leader's. */
 const leaveShare = 0.9;
+/** … or no get has shown that for so long: ranges alone would stay with it however slow it became. */
+const sampleMsMax = 60_000;
 
 /** A connection, as far as `ReadRoute` knows it. */
 export interface ReadCandidate {
@@ -126,7 +128,8 @@ export class ReadRoute<Node extends ReadCandidate> {
     if (follower !== undefined) {
       const isQuicker =
         follower.reads.samples > 0 && follower.reads.readMs < leaveShare * leader.reads.readMs;
-      if (!isQuicker || !isFit(follower, request, nowMs)) this.follower = undefined;
+      const isMeasuredLately = nowMs - follower.reads.sampledAtMs < sampleMsMax;
+      if (!isQuicker || !isMeasuredLately || !isFit(follower, request, nowMs)) this.follower = undefined;
     }
     const usual = this.follower ?? leader;
     if (!isMeasured(request)) return usual;

@@ -38,10 +38,10 @@ import type {
 
 /**
  * `leader`: the leader's connection unless it is busy or missing; `nearest`: the connected node that answers
- * fastest; `leaderOnly`: nobody but the leader; `quickest`: as `leader`, but a linearizable read goes to a
- * follower that was measured to be clearly quicker.
+ * fastest; `leaderOnly`: nobody but the leader; `leaderOrQuicker`: as `leader`, but a linearizable read
+ * goes to a follower that was measured to be clearly quicker.
  */
-export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'quickest';
+export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'leaderOrQuicker';
 
 interface Read {
   readonly consistency: Consistency;

@@ -92,7 +92,7 @@ export interface ClientPlan {
   /** Operations that may wait for an answer at once. */
   readonly concurrency: number;
   readonly timeoutMs: number;
-  /** Whom it asks to read; the leader when absent. */
+  /** Whom it asks to read; as a call without `readFrom` when absent. */
   readonly readFrom?: 'leader' | 'nearest';
   /** Of its reads of keys; transactions are always linearizable, and so is all when absent. */
   readonly consistency?: Consistency;

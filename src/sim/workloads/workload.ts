@@ -5,6 +5,7 @@
 
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
+import type { ReadFrom } from '../../client/engine/requests.js';
 import type { ClientPlan, PlannedOperation, PlannedStep } from '../plan/plan.js';
 import type { History, OperationCall, OperationRecord, OperationResult } from '../history/history.js';
 import type { HistoryStep } from '../history/steps.js';
@@ -36,12 +37,12 @@ export class ClientWorkload {
   /** The newest revision that this client has heard of. */
   private newest = 0;
   private pausedAtUs: number | undefined;
-  private readFrom: 'leader' | 'nearest';
+  private readFrom: ReadFrom;
 
   constructor(context: WorkloadContext, plan: ClientPlan, operations: readonly PlannedOperation[]) {
     this.context = context;
     this.plan = plan;
-    this.readFrom = plan.readFrom ?? 'leader';
+    this.readFrom = plan.readFrom ?? 'leaderOrQuicker';
     this.planned = operations.length;
     for (const operation of operations) {
       context.scheduler.schedule(operation.atMs * 1000, 'workload', context.process, () => {
