@@ -175,6 +175,14 @@ describe('a snapshot that is installed', () => {
   });
 });
 
+it('spares that a crash has left are gone before the store, which needs room, is opened', () => {
+  const { options } = PairBench.fresh(1);
+  const spare = `${firstCurrent.log}/0000000007.spare`;
+  options.env.disk.openSync(spare, { create: true }).closeSync();
+  openFolder(options);
+  expect(options.env.disk.existsSync(spare)).toBe(false);
+});
+
 /** Whether there was room for it. */
 function rebuild(bench: PairBench, damage: Damage, hasStore: boolean): boolean {
   const { current } = openFolder(bench.options);

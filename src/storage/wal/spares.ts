@@ -16,7 +16,7 @@ export function sparePath(segmentPath: string): string {
 /** Removes the spares that an earlier process has left. */
 export function removeSpares(disk: Disk, directory: string): void {
   for (const name of disk.listSync(directory)) {
-    if (name.endsWith(spareEnding)) disk.removeSync(`${directory}/${name}`, { mayFreeLater: true });
+    if (name.endsWith(spareEnding)) disk.removeSync(`${directory}/${name}`);
   }
 }
 
