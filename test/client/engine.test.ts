@@ -406,30 +406,6 @@ describe('connections', () => {
     expect(counts()).toEqual([150, 150, 0]);
   });
 
-  /** How many reads each node gets of 60 callers who read again and again. */
-  function sharesOf(latenciesMs: readonly number[], stalls = false): number[] {
-    const harness = new Harness();
-    const { cluster, world } = harness;
-    const latencyOf = (address: string): number => latenciesMs[cluster.endpoints.indexOf(address)] ?? 1;
-    world.latencyMs = latencyOf;
-    world.run(500);
-    if (stalls) world.latencyMs = (address) => (address === cluster.endpoints[2] ? 400 : latencyOf(address));
-    const read = { ...getRequest('k'), readFrom: 'nearest', consistency: { kind: 'serializable' } } as const;
-    const again = (): void => void harness.engine.submit(read, 10_000, again);
-    for (let i = 0; i < 60; i++) again();
-    world.run(500);
-    return cluster.nodes.map(({ received }) => received.filter(({ kind }) => kind === 'get').length);
-  }
-
-  test('near nodes get even shares of many reads, also when one answers a little sooner', () => {
-    const shares = sharesOf([2, 3, 3]);
-    expect(Math.max(...shares) / Math.min(...shares)).toBeLessThan(1.1);
-  });
-
-  test('a near node that stalls holds up no more than half of the callers for its share', () => {
-    expect(sharesOf([2, 2, 2], true)[2]).toBeLessThanOrEqual(30);
-  });
-
   test('a node that could not read is asked last for a while, also when it is the nearest', () => {
     const harness = new Harness({ limits: { readDenialMs: 1_000 } });
     const { cluster, world } = harness;

@@ -1,4 +1,5 @@
 // Who is asked first for a linearizable read: the leader, unless a follower is measured to be quicker.
+// And how near nodes share the reads for the nearest.
 // Time is virtual; n1 leads, and requests are those that the public client makes of its options.
 
 import { expect, test } from 'vitest';
@@ -156,4 +157,28 @@ test('a new leader gets the reads', () => {
   // So that its time is known, and far longer than that of n2.
   expect(reader.read(10, { readFrom: 'leader' })).toEqual([0, 0, 10]);
   expect(reader.read(10)).toEqual([0, 0, 10]);
+});
+
+/** How many reads each node gets of 60 callers who read again and again. */
+function sharesOf(latenciesMs: readonly number[], stalls = false): number[] {
+  const harness = new Harness();
+  const { cluster, world } = harness;
+  const latencyOf = (address: string): number => latenciesMs[cluster.endpoints.indexOf(address)] ?? 1;
+  world.latencyMs = latencyOf;
+  world.run(500);
+  if (stalls) world.latencyMs = (address) => (address === cluster.endpoints[2] ? 400 : latencyOf(address));
+  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const again = (): void => void harness.engine.submit(read, 10_000, again);
+  for (let i = 0; i < 60; i++) again();
+  world.run(500);
+  return cluster.nodes.map(({ received }) => received.filter(({ kind }) => kind === 'get').length);
+}
+
+test('near nodes get even shares of many reads, also when one answers a little sooner', () => {
+  const shares = sharesOf([2, 3, 3]);
+  expect(Math.max(...shares) / Math.min(...shares)).toBeLessThan(1.1);
+});
+
+test('a near node that stalls holds up no more than half of the callers for its share', () => {
+  expect(sharesOf([2, 2, 2], true)[2]).toBeLessThanOrEqual(30);
 });

@@ -4,11 +4,11 @@
 
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type { EngineResult } from '../../client/engine/requests.js';
+import type { EngineResult, ReadFrom } from '../../client/engine/requests.js';
 import type { KeyRecord, TransactionOperation } from '../../kv/commands.js';
 import type { OperationResult } from '../history/history.js';
 import { type HistoryStep, isWriting } from '../history/steps.js';
-import { readAt, type ReadFrom, type Submitter } from './requests.js';
+import { readAt, type Submitter } from './requests.js';
 import { keyOf, readingOf, unchangedSince } from './steps.js';
 
 const decoder = new TextDecoder();

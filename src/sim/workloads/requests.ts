@@ -3,7 +3,7 @@
 import { assertNever } from '../../base/assert.js';
 import { fromByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type { EngineRequest, EngineResult } from '../../client/engine/requests.js';
+import type { EngineRequest, EngineResult, ReadFrom } from '../../client/engine/requests.js';
 import type { KeyRecord, TransactionOperation } from '../../kv/commands.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import type { OperationCall, OperationResult, RecordSeen } from '../history/history.js';
@@ -14,9 +14,6 @@ export interface Submitter {
   /** `done` is called exactly once, never before `submit` has returned. */
   submit(request: EngineRequest, timeoutMs: number, done: (result: EngineResult | KvorumError) => void): void;
 }
-
-/** Whom a client asks to read. */
-export type ReadFrom = 'leader' | 'nearest';
 
 const decoder = new TextDecoder();
 
