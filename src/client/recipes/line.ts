@@ -12,7 +12,7 @@ import type { Kvorum } from '../kvorum.js';
 import type { BytesLike, LeaseState, RangeOptions } from '../options.js';
 import type { Patience } from '../patience.js';
 import type { PutStep, Transaction } from '../transactions/types.js';
-import { seenThrough, seeThrough } from './see-through.js';
+import { isUncertain, seenThrough, seeThrough } from './see-through.js';
 
 /** Who stands in line. */
 export interface Contender {
@@ -97,6 +97,13 @@ export class Line {
   /** Does nothing to a later stay in line by the same lease. */
   async leave(token: Revision): Promise<void> {
     const { key } = this;
+    try {
+      // Most keys are as they were created, and a plain delete is a tenth quicker than a transaction.
+      await this.#kv.delete(key, { ifRevision: token, timeoutMs: seenThrough.timeoutMs });
+      return;
+    } catch (error) {
+      if (!KvorumError.is(error, 'CONFLICT') && !isUncertain(error, this.#lease)) throw error;
+    }
     const leaving = { compare: [{ key, createRevision: token }], success: [{ delete: key }] };
     await seeThrough(this.#kv, leaving, this.#lease);
   }

@@ -35,6 +35,8 @@ export interface LocksCalls {
 }
 
 const defaultReleaseMs = 10_000;
+/** In place of the error that says so: to make one takes 30 µs, and mostly nobody asks for it. */
+const released = Symbol('released');
 
 export class Locks {
   readonly #engine: ClientEngine;
@@ -288,7 +290,7 @@ export class OpenLock implements Lock {
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (!this.isHeld) this.#controller.abort(this.#end);
+      if (!this.isHeld) this.#controller.abort(this.#reason);
     }
     return this.#controller.signal;
   }
@@ -296,7 +298,7 @@ export class OpenLock implements Lock {
   async release(options: CallOptions = {}): Promise<void> {
     const isFirst = this.#release === undefined;
     // Whoever works under it stops first.
-    this.#over(new KvorumError('ABORTED', `lock ${this.name} was released`));
+    this.#over(released);
     const time = { timeoutMs: options.timeoutMs, signal: options.signal };
     this.#release ??= this.#own === undefined ? this.#line.leave(this.token) : this.#own.revoke(time);
     if (isFirst) this.#release.then(this.#left, this.#left);
@@ -329,7 +331,11 @@ export class OpenLock implements Lock {
     this.#end = cause;
     this.#ended();
     stopListening(this.lease.signal, this.#lost);
-    this.#controller?.abort(cause);
+    this.#controller?.abort(this.#reason);
+  }
+
+  get #reason(): unknown {
+    return this.#end === released ? new KvorumError('ABORTED', `lock ${this.name} was released`) : this.#end;
   }
 }
 

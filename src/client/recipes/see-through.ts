@@ -22,8 +22,12 @@ export async function seeThrough(
     try {
       return await kv.txn(transaction, seenThrough);
     } catch (error) {
-      const isUncertain = KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED';
-      if (!isUncertain || !lease.isAlive) throw error;
+      if (!isUncertain(error, lease)) throw error;
     }
   }
+}
+
+/** Whether it is open what became of a write under the lease, and still matters. */
+export function isUncertain(error: unknown, lease: LeaseState): boolean {
+  return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED' && lease.isAlive;
 }
