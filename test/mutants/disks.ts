@@ -265,9 +265,7 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'D9',
     name: 'a segment is used again without being zeroed',
-    edits: [
-      { file: segments, find: 'writeZeros(made, made.sizeSync(), next);', replace: 'next(undefined);' },
-    ],
+    edits: [{ file: segments, find: 'overwriteWithZeros(made, next);', replace: 'next(undefined);' }],
     test: {
       file: spares,
       name: 'leave a whole log and no old batch in it, at whatever operation the power fails',
@@ -277,7 +275,7 @@ export const diskMutants: readonly Mutant[] = [
     id: 'D9b',
     name: 'a segment that is used again gets its name before its zeros are synced',
     edits: [
-      { file: segments, find: 'writeZeros(made, made.sizeSync(), next);', replace: 'next(undefined);' },
+      { file: segments, find: 'overwriteWithZeros(made, next);', replace: 'next(undefined);' },
       {
         file: segments,
         find: '        disk.renameSync(temporary, path);\n        disk.syncD',

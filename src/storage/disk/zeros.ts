@@ -12,9 +12,21 @@ const zeroPieceBytes = 65_536;
 /** They are synced after so many, so that one sync never has to wait for very much. */
 const zeroSyncBytes = 16 * zeroPieceBytes;
 
-/** Makes the first `bytes` of the file zeros, durably. `done` gets the first failure. */
+/** Makes the first `bytes` of a new file zeros, durably. `done` gets the first failure. */
 export function writeZeros(file: DiskFile, bytes: number, done: Done): void {
-  const zeros = Buffer.alloc(Math.min(zeroPieceBytes, bytes));
+  writeInPieces(file, bytes, zeroPieceBytes, done);
+}
+
+/**
+ * The same for all of a file that was in use. The system has its units already, so larger pieces do no harm,
+ * and save the loop fifteen of sixteen calls.
+ */
+export function overwriteWithZeros(file: DiskFile, done: Done): void {
+  writeInPieces(file, file.sizeSync(), zeroSyncBytes, done);
+}
+
+function writeInPieces(file: DiskFile, bytes: number, pieceBytes: number, done: Done): void {
+  const zeros = Buffer.alloc(Math.min(pieceBytes, bytes));
   const fill = (offset: number): void => {
     const piece = zeros.subarray(0, Math.min(zeros.length, bytes - offset));
     file.write(offset, [piece], (writeError) => {

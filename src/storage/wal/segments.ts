@@ -17,7 +17,7 @@ import type {
   Timers,
 } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { writeZeros, zeroFill } from '../disk/zeros.js';
+import { overwriteWithZeros, zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed, type SegmentHeader } from './format.js';
 import { Spares } from './spares.js';
@@ -281,7 +281,7 @@ export class SegmentPool {
     // Recovery tells a torn write by what is not zero behind the last batch: a new nonce is not enough.
     const reuse: Step = (next) => {
       made = disk.openSync(temporary, { create: false });
-      writeZeros(made, made.sizeSync(), next);
+      overwriteWithZeros(made, next);
     };
     const steps: Step[] = [
       spare === undefined ? create : reuse,
