@@ -61,10 +61,15 @@ export class ProcessorMeter {
     for (const [id, after] of processorMicroseconds(this.processes)) {
       used.set(id, after - (this.before.get(id) ?? after));
     }
-    const perOperation = (microseconds: number): number => Number((microseconds / operations).toFixed(1));
+    const perOperation = (microseconds: number, digits: number): number =>
+      Number((microseconds / operations).toFixed(digits));
     return {
-      processorMicroseconds: perOperation([...used.values()].reduce((sum, one) => sum + one, 0)),
-      processorMicrosecondsOf: Object.fromEntries([...used].map(([id, one]) => [id, perOperation(one)])),
+      processorMicroseconds: perOperation(
+        [...used.values()].reduce((sum, one) => sum + one, 0),
+        1,
+      ),
+      // A node takes less than a microsecond for some reads.
+      processorMicrosecondsOf: Object.fromEntries([...used].map(([id, one]) => [id, perOperation(one, 2)])),
     };
   }
 }
