@@ -238,6 +238,12 @@ export class Raft {
     return leaderIdOf(this.state);
   }
 
+  /** When a follower last heard from its leader, ms; -Infinity for anybody else. */
+  get leaderHeardMs(): number {
+    const { role } = this.state;
+    return role.kind === 'follower' ? role.leaderHeardMs : -Infinity;
+  }
+
   get currentTerm(): Term {
     return this.state.currentTerm;
   }

@@ -79,7 +79,7 @@ describe('a lease', () => {
       expect(lease.remainingMs).toBeLessThan(ttlMs - (cluster.now - sentAfterMs - 500));
     }));
 
-  test('outlives changes of the leader, and a dead one by at most a second for each', () =>
+  test('outlives changes of the leader, and a dead one by at most a second', () =>
     withCluster(async (kv, cluster) => {
       const other = cluster.client({ name: 'other' });
       const [kept, lost] = [await kv.lease({ ttlMs: 3_000 }), await other.lease({ ttlMs: 3_000 })];
@@ -99,7 +99,7 @@ describe('a lease', () => {
         await cluster.waitFor(() => cluster.isReady);
       }
       await lifeOf(kv, cluster, 'lost');
-      expect(cluster.now - cutAtMs).toBeLessThan(3_000 + withoutMs + 1_000 * 3 + 500);
+      expect(cluster.now - cutAtMs).toBeLessThan(3_000 + withoutMs + 1_000);
       expect(kept.isAlive).toBe(true);
       expect((await kv.get('kept'))?.text()).toBe('');
     }));
@@ -251,13 +251,13 @@ describe('a put with a time of its own, while its lease is not granted,', () => 
 });
 
 test.each([
-  { changes: 0, isBusy: false, lateMsMax: 1_000 },
-  { changes: 3, isBusy: true, lateMsMax: 1_000 },
-  // Where nobody writes, each leader takes up to a second with it; and the end is looked for by heartbeats.
-  { changes: 1, isBusy: false, lateMsMax: 1_150 },
-  { changes: 3, isBusy: false, lateMsMax: 3_150 },
+  { changes: 0, isBusy: false, ttlMs: 4_000 },
+  { changes: 3, isBusy: true, ttlMs: 4_000 },
+  { changes: 1, isBusy: false, ttlMs: 4_000 },
+  { changes: 3, isBusy: false, ttlMs: 4_000 },
+  { changes: 3, isBusy: false, ttlMs: 90_000 },
 ])('a lease ends soon after its time and that without a leader (etcd#17132): %o', async (how) => {
-  const ttlMs = 4_000;
+  const { ttlMs } = how;
   for (const [seed, leadsMs] of [500, 990, 1_100].entries()) {
     await withCluster(async (kv, c) => {
       await kv.get('a');
@@ -279,7 +279,7 @@ test.each([
       }
       await lifeOf(kv, c, 'a');
       expect(c.now - askedMs).toBeGreaterThanOrEqual(ttlMs);
-      expect(c.now - grantedMs - ttlMs - withoutMs).toBeLessThanOrEqual(how.lateMsMax);
+      expect(c.now - grantedMs - ttlMs - withoutMs).toBeLessThanOrEqual(1_000);
     }, seed);
   }
 });

@@ -33,7 +33,7 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterClock,
-        find: 'this.currentMs = this.newestLoggedMs;',
+        find: 'this.currentMs = this.newestLoggedMs + this.witnessedMs;',
         replace: 'this.currentMs = Math.max(this.newestLoggedMs, this.clock.nowMs());',
       },
     ],
@@ -45,7 +45,33 @@ export const leaseMutants: readonly Mutant[] = [
       file: 'test/server/cluster-clock.test.ts',
       name: 'what another leader stamped in vain does not count',
     },
-    edits: [{ file: clusterClock, find: 'this.currentMs = this.newestLoggedMs;', replace: '' }],
+    edits: [
+      { file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.witnessedMs;', replace: '' },
+    ],
+  },
+  {
+    id: 'M34b',
+    name: 'time that is in a stamp is added once more',
+    test: {
+      file: 'test/server/cluster-clock.test.ts',
+      name: 'a new leader adds how long it heard the last one after the newest stamp, and no more',
+    },
+    edits: [{ file: clusterClock, find: '    this.witnessedMs = 0;\n', replace: '' }],
+  },
+  {
+    id: 'M34c',
+    name: 'time from before a stamp arrived is added to it',
+    test: {
+      file: 'test/server/cluster-clock.test.ts',
+      name: 'a new leader adds how long it heard the last one after the newest stamp, and no more',
+    },
+    edits: [
+      {
+        file: clusterClock,
+        find: 'if (!this.isLeading) this.countedUntilMs = this.clock.nowMs();',
+        replace: '',
+      },
+    ],
   },
   {
     id: 'M35',

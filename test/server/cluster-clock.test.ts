@@ -48,7 +48,24 @@ describe('cluster time', () => {
     expect(cluster.unloggedMs).toBe(0);
   });
 
-  test('what a leader has not logged is lost with it', () => {
+  test('a new leader adds how long it heard the last one after the newest stamp, and no more', () => {
+    const clock = new ManualClock();
+    const cluster = new ClusterClock(clock, 150, beginning);
+    const hear = (afterMs: number): void => cluster.advance((clock.now += afterMs));
+    hear(100);
+    clock.now += 60;
+    cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
+    hear(40);
+    hear(100);
+    const heardMs = clock.now;
+    clock.now += 5_000;
+    cluster.advance(heardMs);
+    expect(cluster.timeMs).toBe(700);
+    cluster.startLeading();
+    expect(cluster.stamp().clusterTimeMs).toBe(840);
+  });
+
+  test('what a leader has not logged it has when it leads again, without the time between', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
     cluster.startLeading();
@@ -56,8 +73,22 @@ describe('cluster time', () => {
     cluster.advance();
     expect(cluster.unloggedMs).toBe(100);
     cluster.stopLeading();
+    clock.now += 100;
+    cluster.advance();
     cluster.startLeading();
-    expect(cluster.timeMs).toBe(0);
+    expect(cluster.timeMs).toBe(100);
+  });
+
+  test('a leader that is deposed by an entry adds nothing from before it', () => {
+    const clock = new ManualClock();
+    const cluster = new ClusterClock(clock, 150, beginning);
+    cluster.startLeading();
+    clock.now += 100;
+    cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
+    cluster.stopLeading();
+    cluster.advance(clock.now);
+    cluster.startLeading();
+    expect(cluster.timeMs).toBe(700);
   });
 
   test('one step is capped, so that a paused leader expires nothing on waking', () => {

@@ -23,7 +23,8 @@ export interface DeadlinesContext extends Pick<ReplicaContext, 'config' | 'softw
 }
 
 /**
- * Of the time that leases live by, so much may be lost with a leader; of long ones a part of what is left.
+ * Of the time that leases live by, so much may be lost with a leader whose successor did not hear it; of long
+ * ones a part of what is left.
  */
 const unloggedMsMax = 1_000;
 const unloggedPartMax = 1 / 60;
@@ -33,6 +34,8 @@ export class Deadlines {
   private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'stamp'>;
   /** An entry is on its way. */
   private proposed = false;
+  /** By this leader. */
+  private hasLoggedTime = false;
   private halted = false;
 
   constructor(
@@ -45,6 +48,7 @@ export class Deadlines {
 
   /** What was proposed may never be applied. */
   leadershipEnded(): void {
+    this.hasLoggedTime = false;
     this.proposed = false;
   }
 
@@ -63,18 +67,21 @@ export class Deadlines {
     if (index === undefined) return;
     // The next is due when this one has been applied, or was lost with the leadership.
     this.proposed = true;
+    this.hasLoggedTime = true;
     this.awaitApplied(index);
   }
 
   /**
    * Leases live by the time in the log, where the next leader goes on from: when nobody writes, an entry
-   * without commands carries it there, or what is over with this leader would live again as long.
+   * without commands carries it there, for a successor that has just started or was cut off. What a new leader
+   * knows of its predecessor's time it logs at once.
    */
   private mustLogTime(): boolean {
     const { timeMs, unloggedMs } = this.clusterClock;
-    if (unloggedMs < unloggedMsMax) return false;
+    if (this.hasLoggedTime && unloggedMs < unloggedMsMax) return false;
     const deadlineMs = this.context.stateMachine.nextLeaseDeadlineMs(timeMs);
-    return deadlineMs !== undefined && unloggedMs >= (deadlineMs - timeMs) * unloggedPartMax;
+    if (deadlineMs === undefined) return false;
+    return !this.hasLoggedTime || unloggedMs >= (deadlineMs - timeMs) * unloggedPartMax;
   }
 
   private dueCommands(): LeaderCommand[] {
