@@ -31,6 +31,15 @@ describe('a lease', () => {
       expect(await kv.leases()).toEqual([]);
     }));
 
+  test.each([999, 2_592_000_001])('of %i ms is refused with the limits', (ttlMs) =>
+    withCluster(async (kv) => {
+      expect(await errorOf(kv.lease({ ttlMs }))).toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        message: `ttlMs must be an integer of milliseconds, 1000 .. 2592000000 (30 days), not ${ttlMs}`,
+      });
+    }),
+  );
+
   test('ends when its client is cut off: the client knows it first, others see it soon after', () =>
     withCluster(async (kv, cluster) => {
       const other = cluster.client({ name: 'other' });

@@ -19,6 +19,16 @@ const of = (operation: ClientOperation): Command => ({ kind: 'client', session, 
 const refusal = (operation: ClientOperation) => errorOf(() => decodeCommand(encodeCommand(of(operation))));
 const value = Uint8Array.of(1);
 
+it.each([kvLimits.leaseTtlMsMin - 1, kvLimits.leaseTtlMsMax + 1])(
+  'a lease of %i ms is refused with the limits',
+  (ttlMs) => {
+    expect(refusal({ kind: 'grantLease', leaseId: 1, ttlMs })).toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: `ttlMs must be 1000 .. 2592000000, not ${ttlMs}`,
+    });
+  },
+);
+
 describe('commands by slot', () => {
   const claim = { slot: 0x0102, epochPosition: 7, epochIndex: 5_000_000_000 };
   const stamp = { ...claim, firstIdWord: 0x00010203, secondIdWord: -2, sequence: 3, acknowledgedThrough: 2 };
