@@ -193,12 +193,12 @@ describe('a lock', () => {
     withCluster(async (_, cluster) => {
       const kv = cluster.client({ name: 'cut' });
       const lease = await kv.lease({ ttlMs: 60_000 });
-      const txn = kv.txn.bind(kv);
+      const remove = kv.delete.bind(kv);
       let third: Promise<Lock> | undefined;
       // It comes right behind the write by which the first attempt leaves the line.
-      vi.spyOn(kv, 'txn').mockImplementation((transaction, options) => {
-        if (transaction.success?.some((step) => 'delete' in step)) third ??= kv.lock('jobs', { lease });
-        return txn(transaction, options);
+      vi.spyOn(kv, 'delete').mockImplementation((...given) => {
+        third ??= kv.lock('jobs', { lease });
+        return remove(...given);
       });
       cluster.partition(['cut'], nodes);
       for (const waitMs of [10, 10]) {
