@@ -241,7 +241,7 @@ export class Raft {
   /** When a follower last heard from its leader, ms; -Infinity for anybody else. */
   get leaderHeardMs(): number {
     const { role } = this.state;
-    return role.kind === 'follower' ? role.leaderHeardMs : -Infinity;
+    return role.name === 'follower' ? role.leaderHeardMs : -Infinity;
   }
 
   get currentTerm(): Term {
