@@ -17,6 +17,8 @@ export type HeldRecord =
       readonly tries: number;
       /** The cluster has acknowledged the end. */
       readonly released: boolean;
+      /** He stood for election at the name of the lock, in the same line as those who asked for it. */
+      readonly isElected: boolean;
     }
   /** He gave up, or was refused. */
   | { readonly kind: 'missed'; readonly c: string; readonly tries: number }
@@ -37,6 +39,8 @@ export interface HeldFacts {
   readonly problems: readonly string[];
   /** How often somebody had it. */
   readonly times: number;
+  /** How often of these by an election. */
+  readonly terms: number;
   readonly writes: number;
   /** Writes that came too late, and were refused. */
   readonly refused: number;
@@ -59,7 +63,8 @@ export function judgeHeld(records: readonly HeldRecord[]): HeldFacts {
     if (newer > token) problems.push(`${c} wrote revision ${rev} under token ${token}, after ${newer}`);
   }
   const refused = writes.filter(({ out }) => out === 'fail').length;
-  return { problems, times: held.length, writes: done.length, refused };
+  const terms = held.filter(({ isElected }) => isElected).length;
+  return { problems, times: held.length, terms, writes: done.length, refused };
 }
 
 /** How many revisions the store has of them: at least, and at most. */

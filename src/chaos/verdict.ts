@@ -298,12 +298,13 @@ function watches({ watched, operations }: ChaosEvidence): Judged {
 /** Nobody has the lock while another one does, and nobody writes under it who has lost it. */
 function locks({ held }: ChaosEvidence): Judged {
   const name = 'locks';
-  const { problems, times, writes, refused } = judgeHeld(held);
+  const { problems, times, terms, writes, refused } = judgeHeld(held);
   if (problems.length > 0) return violatedBy(name, problems);
   if (times === 0) return { name, result: 'skipped', words: 'nobody had the lock', proof: [] };
   const late = refused === 0 ? '' : `; ${counted(refused, 'write')} refused, most of a lock that was lost`;
+  const elected = terms === 0 ? '' : `, ${counted(terms, 'time')} as an elected leader`;
   const words =
-    `${counted(times, 'time')} somebody had the lock, one after the other; ` +
+    `${counted(times, 'time')} somebody had the lock, one after the other${elected}; ` +
     `${counted(writes, 'write')} under its guard, each by whoever had it then${late}`;
   return { name, result: 'holds', words, proof: [] };
 }

@@ -45,6 +45,7 @@ const soundHeld: readonly HeldRecord[] = [
     until: loadFromNs + 7.5 * second,
     tries: 1,
     released: true,
+    isElected: false,
   },
 ];
 

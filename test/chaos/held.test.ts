@@ -4,7 +4,16 @@ import { describe, expect, it } from 'vitest';
 import { judgeHeld, revisionsOfHeld, type HeldRecord } from '../../src/chaos/held.js';
 
 const held = (c: string, token: number, from: number, until: number, released = true): HeldRecord => {
-  return { kind: 'held', c, token, from: from * 1e6, until: until * 1e6, tries: 1, released };
+  return {
+    kind: 'held',
+    c,
+    token,
+    from: from * 1e6,
+    until: until * 1e6,
+    tries: 1,
+    released,
+    isElected: false,
+  };
 };
 const write = (c: string, token: number, rev: number): HeldRecord => {
   return { kind: 'write', c, token, out: 'ok', rev };
@@ -21,8 +30,16 @@ const sound: readonly HeldRecord[] = [
 
 describe('holders of a lock', () => {
   it('had it one after the other, and wrote only while they did', () => {
-    expect(judgeHeld(sound)).toEqual({ problems: [], times: 2, writes: 2, refused: 1 });
+    expect(judgeHeld(sound)).toEqual({ problems: [], times: 2, terms: 0, writes: 2, refused: 1 });
     expect(revisionsOfHeld(sound)).toEqual({ least: 5, most: 11 });
+  });
+
+  it('are judged together with those who were elected at its name', () => {
+    const term = { ...held('c', 15, 250, 400), isElected: true };
+    expect(judgeHeld([...sound, term])).toMatchObject({
+      terms: 1,
+      problems: [expect.stringMatching(/^c had/)],
+    });
   });
 
   it('had it at the same time, or wrote when another one had it', () => {

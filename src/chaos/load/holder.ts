@@ -1,7 +1,8 @@
-// A holder of a load process: takes a lock that all holders of a run want, writes under its guard, and lets
-// it go. Must never report that it had the lock at a time at which it did not look.
+// A holder of a load process: takes a lock that all holders of a run want, or is elected at its name; writes
+// under the guard of that, and lets it go. Must never report that it had the lock at a time at which it did
+// not look.
 
-import { connect, KvorumError, type KvorumClient, type Lock, type TlsOptions } from '../../client/index.js';
+import { connect, KvorumError, type KvorumClient, type Term, type TlsOptions } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
 import { readAgain } from '../credentials.js';
 import { pause, type RunClock } from '../clock.js';
@@ -14,6 +15,9 @@ export interface HolderSettings {
   /** Of the lock and of what is written under it. */
   readonly keyPrefix: string;
 }
+
+/** What is done with a lock or in a term. */
+type Use = (term: Term) => Promise<void>;
 
 /** Of all leases of a run. */
 export const leaseTtlsMs = [1_500, 3_000];
@@ -54,30 +58,61 @@ export class Holder {
   }
 
   private async hold(client: KvorumClient, stopping: AbortSignal): Promise<void> {
-    const { name: c, keyPrefix } = this.settings;
+    const { name: c } = this.settings;
     const ttlMs = this.prng.pick(leaseTtlsMs);
     const began = this.clock.nowNs();
     const tries = (): number => 1 + Math.ceil((this.clock.nowNs() - began) / 1e6 / (ttlMs / 2));
-    let lock: Lock;
+    const isElected = this.prng.chance(0.4);
+    let held: Omit<Extract<HeldRecord, { kind: 'held' }>, 'released'> | undefined;
+    const use = async (term: Term): Promise<void> => {
+      const [from, needed] = [this.clock.nowNs(), tries()];
+      const until = await this.work(client, term, from, stopping);
+      held = { kind: 'held', c, token: term.token, from, until, tries: needed, isElected };
+    };
+    let released = false;
     try {
-      lock = await client.lock(`${keyPrefix}lock`, { ttlMs, waitMs, signal: stopping });
+      if (isElected) await this.lead(client, ttlMs, stopping, use);
+      else released = await this.lock(client, ttlMs, stopping, use);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      this.report({ kind: 'missed', c, tries: tries() });
-      return;
     }
-    const from = this.clock.nowNs();
-    const needed = tries();
-    const until = await this.work(client, lock, from, stopping);
-    const released = await lock.release().then(
-      () => true,
-      () => false,
-    );
-    this.report({ kind: 'held', c, token: lock.token, from, until, tries: needed, released });
+    this.report(held === undefined ? { kind: 'missed', c, tries: tries() } : { ...held, released });
+  }
+
+  /** Whether the cluster has acknowledged its end. */
+  private async lock(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: Use): Promise<boolean> {
+    const lock = await client.lock(this.lockName, { ttlMs, waitMs, signal: stopping });
+    await use(lock);
+    await lock.release();
+    return true;
+  }
+
+  /** For one term. An election does not tell whether its end was acknowledged. */
+  private async lead(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: Use): Promise<void> {
+    const candidacy = new AbortController();
+    const withdraw = (): void => candidacy.abort();
+    const timer = setTimeout(withdraw, waitMs);
+    stopping.addEventListener('abort', withdraw);
+    const serve = async (term: Term): Promise<void> => {
+      clearTimeout(timer);
+      await use(term);
+      // Or it would stand again when this term was lost.
+      withdraw();
+    };
+    try {
+      await client.lead(this.lockName, serve, { ttlMs, signal: candidacy.signal });
+    } finally {
+      clearTimeout(timer);
+      stopping.removeEventListener('abort', withdraw);
+    }
+  }
+
+  private get lockName(): string {
+    return `${this.settings.keyPrefix}lock`;
   }
 
   /** Until he lets go; gives when he last had it. */
-  private async work(client: KvorumClient, lock: Lock, from: number, stopping: AbortSignal): Promise<number> {
+  private async work(client: KvorumClient, lock: Term, from: number, stopping: AbortSignal): Promise<number> {
     const { name: c, keyPrefix } = this.settings;
     const { token } = lock;
     const endNs = from + this.prng.fraction() * holdMsMax * 1e6;
