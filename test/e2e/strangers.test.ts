@@ -90,6 +90,8 @@ test.each([
   await untilWhole(cluster, client);
   const nodes = Object.fromEntries(cluster.nodes.map((node) => [node.id, node]));
   const nodeOf = (id: string): LocalNode => nodes[id] ?? expect.unreachable();
+  // Else they may agree on the formation alone, while one has not heard of the leader's term.
+  await client.put('key', '');
   const before = await agreedStatus(client);
   const term = Math.max(...before.nodes.map((node) => node.term ?? 0));
   const secrets = secretsIn(nodeOf('n1').dataDirectory);
