@@ -66,6 +66,8 @@ export class Holder {
     let held: Omit<Extract<HeldRecord, { kind: 'held' }>, 'released'> | undefined;
     const use = async (term: Term): Promise<void> => {
       const [from, needed] = [this.clock.nowNs(), tries()];
+      // Asked after the clock: his process may have stood still since he was told.
+      if (!term.isHeld) return;
       const until = await this.work(client, term, from, stopping);
       held = { kind: 'held', c, token: term.token, from, until, tries: needed, isElected };
     };
