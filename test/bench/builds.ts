@@ -5,6 +5,8 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { defined } from '../../src/base/assert.js';
+import type { NodeProcess } from '../../src/cli/bench/processes.js';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import type * as library from '../../src/client/index.js';
 import { onEnd, startProgram, temporaryFolder } from '../e2e/processes.js';
@@ -25,8 +27,14 @@ export function checkOut(commit: string): string {
   return folder;
 }
 
+export interface Build {
+  readonly open: System['open'];
+  readonly processes: readonly NodeProcess[];
+  readonly client: library.KvorumClient;
+}
+
 /** Three nodes of the tree in `build`, which has been built. */
-export async function startBuild(build: string): Promise<System['open']> {
+export async function startBuild(build: string): Promise<Build> {
   const folder = temporaryFolder();
   const members = (await freePorts(3)).map((port, at) => ({
     id: `n${at + 1}`,
@@ -44,6 +52,7 @@ export async function startBuild(build: string): Promise<System['open']> {
   const options = { endpoints: members.map(({ address }) => address), timeoutMs: patienceMs };
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connect(options)));
   for (const client of connections) onEnd(() => client.close());
-  await until(() => connections[0]?.put('ready', ''), `the cluster of ${build} to serve`);
-  return loadedFromHere(connections, processes);
+  const client = defined(connections[0], 'the first connection');
+  await until(() => client.put('ready', ''), `the cluster of ${build} to serve`);
+  return { open: loadedFromHere(connections, processes), processes, client };
 }

@@ -49,7 +49,7 @@ const nameOf = ({ operation, clients }: Workload): string =>
 
 /** Its cluster has all keys, and has met each workload: V8 compiles for long. */
 async function prepared(build: string): Promise<Measure> {
-  const open = await startBuild(build);
+  const { open } = await startBuild(build);
   await open({ ...shape, operation: 'put', clients: 256 }, total).run({ operationsMax: total });
   const measure: Measure = (workload) =>
     open(workload, total).run({ operationsMax: total, seconds: runSecondsMax });
