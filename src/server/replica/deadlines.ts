@@ -73,8 +73,8 @@ export class Deadlines {
 
   /**
    * Leases live by the time in the log, where the next leader goes on from: when nobody writes, an entry
-   * without commands carries it there, for a successor that has just started or was cut off. What a new leader
-   * knows of its predecessor's time it logs at once.
+   * without commands carries it there, for a successor that has just started or was cut off. What a new
+   * leader knows of its predecessor's time it logs at once.
    */
   private mustLogTime(): boolean {
     const { timeMs, unloggedMs } = this.clusterClock;
