@@ -182,3 +182,16 @@ test('near nodes get even shares of many reads, also when one answers a little s
 test('a near node that stalls holds up no more than half of the callers for its share', () => {
   expect(sharesOf([2, 2, 2], true)[2]).toBeLessThanOrEqual(30);
 });
+
+test('a node that seemed far is measured again while the others have many reads', () => {
+  const { cluster, engine, world } = new Harness();
+  const far = cluster.nodes[2] as ClusterNode;
+  world.latencyMs = (address) => (address === cluster.endpoints[2] ? 20 : 1);
+  world.run(200);
+  far.received.length = 0;
+  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const again = (): void => engine.submit(read, 10_000, again);
+  for (let i = 0; i < 500; i++) again();
+  world.run(200);
+  expect(far.received.map(({ kind }) => kind)).toEqual(['ping']);
+});

@@ -115,6 +115,8 @@ export class Connections {
     }
     if (nearest && best !== undefined && ++best.reads.share > shareMax) {
       for (const { reads } of this.byAddress.values()) reads.share >>>= 1;
+      // Who is far may only have been measured at a bad moment, such as in the handshake of a busy client.
+      this.doubtAll(nowMs);
     }
     return best;
   }
