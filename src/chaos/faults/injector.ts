@@ -55,6 +55,9 @@ const heldMs = [5, 60] as const;
 /** In that time every node that is up has said how it is. */
 const wholeMs = 1_000;
 
+/** Nodes that another fault has just started need seconds on a busy machine, and only then elect a leader. */
+const leaderMsMax = 60_000;
+
 /** A new member that does not vote by then goes on trying; other faults may be in its way. */
 const joinMsMax = 60_000;
 
@@ -220,14 +223,25 @@ export class Injector {
 
   /** Nobody survives who may not have followed the leader. */
   private async loseAllButSome(context: LossContext, dice: Prng): Promise<string | undefined> {
-    const { nodeIds, clock, isWhole, leader } = this.options;
-    const nowNs = clock.nowNs();
-    await pause(wholeMs, context.signal);
-    const whole = nodeIds.filter((node) => isWhole(node, nowNs));
-    if (whole.length === 0 || leader() === undefined || context.signal.aborted) return undefined;
-    const minority = Math.floor((nodeIds.length - 1) / 2);
+    const whole = await this.wholeUnderLeader();
+    if (whole.length === 0) return undefined;
+    const minority = Math.floor((this.options.nodeIds.length - 1) / 2);
     while (whole.length > minority) whole.splice(dice.integer(0, whole.length - 1), 1);
     return loseMajority(context, whole);
+  }
+
+  /** Waits until nodes are whole while one leads; none when the time or the run is over before. */
+  private async wholeUnderLeader(): Promise<string[]> {
+    const { nodeIds, clock, isWhole, leader } = this.options;
+    const { signal } = this.stopping;
+    const endNs = clock.nowNs() + leaderMsMax * 1e6;
+    for (let nowNs = clock.nowNs(); nowNs < endNs; nowNs = clock.nowNs()) {
+      await pause(wholeMs, signal);
+      if (signal.aborted) break;
+      const whole = nodeIds.filter((node) => isWhole(node, nowNs));
+      if (whole.length > 0 && leader() !== undefined) return whole;
+    }
+    return [];
   }
 
   /** What `strike` did, in words; the cluster is another one then. */

@@ -1,0 +1,50 @@
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { RunClock } from '../../src/chaos/clock.js';
+import type { NodeControl } from '../../src/chaos/control.js';
+import { Injector, type FaultRecord } from '../../src/chaos/faults/injector.js';
+import { Links } from '../../src/chaos/links.js';
+
+beforeEach(() => {
+  vi.useFakeTimers();
+});
+
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+/** What becomes of a rescue in a cluster whose nodes all run, and elect a leader after so long. */
+async function rescue(leaderAfterMs: number): Promise<FaultRecord['done'][]> {
+  const clock = new RunClock();
+  const control: Pick<NodeControl, 'nodes' | 'rescue' | 'loseAll' | 'restore'> = {
+    nodes: [],
+    rescue: ([nodeId = '']) => Promise.resolve({ nodeId, revision: 1 }),
+    loseAll: () => Promise.resolve(),
+    restore: () => Promise.resolve(),
+  };
+  const outcomes: FaultRecord['done'][] = [];
+  const injector = new Injector({
+    nodeIds: ['n1', 'n2', 'n3'],
+    clientIds: [],
+    control: control as NodeControl,
+    links: new Links([], [], 1),
+    clock,
+    leader: () => (clock.nowNs() >= leaderAfterMs * 1e6 ? 'n1' : undefined),
+    isWhole: () => true,
+    onRecord: ({ done }) => outcomes.push(done),
+    onLoss: () => undefined,
+  });
+  const running = injector.run([{ id: 1, kind: 'rescue', atMs: 0, durationMs: 1, scope: 'all', dice: 1 }]);
+  await vi.runAllTimersAsync();
+  await running;
+  return outcomes;
+}
+
+describe('the loss of a majority', () => {
+  test('waits for a leader that is late', async () => {
+    expect(await rescue(20_000)).toEqual(['done']);
+  });
+
+  test('is skipped when none comes', async () => {
+    expect(await rescue(Infinity)).toEqual(['skipped']);
+  });
+});
