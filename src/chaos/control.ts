@@ -70,8 +70,8 @@ export interface Mirrored {
 }
 
 export interface MirrorControl {
-  /** Once the nodes that it follows run. */
-  start(): Promise<void>;
+  /** Once the nodes that it follows run. Resolves when it has begun to follow, or `signal` has aborted. */
+  start(signal: AbortSignal): Promise<void>;
   /** Lets it take over; `undefined`: the signal has aborted before. */
   finish(signal: AbortSignal): Promise<Mirrored | undefined>;
   stop(): Promise<void>;

@@ -212,7 +212,7 @@ export class ChaosRun {
     const { signal } = this.interrupting;
     try {
       await this.startNodes();
-      await this.options.mirror?.start();
+      await this.options.mirror?.start(signal);
       onPhase('loading and tormenting the cluster');
       const loadFromNs = this.clock.nowNs();
       if (!signal.aborted) await this.startLoads();

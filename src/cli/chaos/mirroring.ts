@@ -10,6 +10,7 @@ import { connect, KvorumError, type Entry, type KvorumClient, type TlsOptions } 
 import { freePorts, LocalCluster } from '../local-cluster.js';
 import { isMirrored } from '../mirror/copy.js';
 import { Mirror } from '../mirror/mirror.js';
+import { recordKey } from '../mirror/record.js';
 import { systemEnv } from '../mirror/system-env.js';
 
 export interface MirroringOptions {
@@ -26,6 +27,8 @@ export interface MirroringOptions {
 const againMs = 200;
 /** What is left to copy when nobody writes any more is little. */
 const takeOverMsMax = 60_000;
+/** One that has not begun by then goes on trying; the run sees in the end whether it has. */
+const beginMsMax = 60_000;
 
 /** What it needs once it has begun. */
 interface Sides {
@@ -49,7 +52,7 @@ export class Mirroring implements MirrorControl {
   }
 
   /** Once the nodes that it follows listen: their ports are not free then. */
-  async start(): Promise<void> {
+  async start(signal: AbortSignal): Promise<void> {
     const { directory, endpoints, tls } = this.options;
     const cluster = new LocalCluster({
       directory,
@@ -70,6 +73,7 @@ export class Mirroring implements MirrorControl {
       target: await connect({ endpoints: cluster.endpoints, lazy: true }),
     };
     this.following = this.follow(this.sides, false, this.ending.signal);
+    await untilBegun(this.sides.target, signal);
   }
 
   async finish(signal: AbortSignal): Promise<Mirrored | undefined> {
@@ -141,4 +145,17 @@ export class Mirroring implements MirrorControl {
 
 function textsOf(entries: readonly Entry[]): Map<string, string> {
   return new Map(entries.filter(isMirrored).map((entry) => [entry.keyText, entry.text()]));
+}
+
+/** A mirror whose node is still starting would miss the first faults, and perhaps the whole first cluster. */
+async function untilBegun(target: KvorumClient, signal: AbortSignal): Promise<void> {
+  const endMs = performance.now() + beginMsMax;
+  while (!signal.aborted && performance.now() < endMs) {
+    try {
+      if ((await target.get(recordKey, { signal })) !== undefined) return;
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+    }
+    await pause(againMs, signal);
+  }
 }
