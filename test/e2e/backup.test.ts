@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { BackupPart } from '../../src/backup/decoder.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
+import { until } from '../waiting.js';
 import {
   endAll,
   pressCtrlC,
@@ -143,7 +144,11 @@ describe('kvorum backup save', () => {
     const missing = await kvorum(['backup', 'save', 'none/all.backup'], { cwd });
     expect([missing.code, missing.stderr]).toEqual([2, expect.stringContaining('none/all.backup') as string]);
     const fromNobody = ['backup', 'save', '--from', 'n9', '--timeout', '500ms'];
-    const stranger = await runUntilHeard(fromNobody, { cwd, environment: shared.environment });
+    // Its time may be over between the greetings and the next try to ask.
+    const stranger = await until(async () => {
+      const result = await runUntilHeard(fromNobody, { cwd, environment: shared.environment });
+      return !result.stderr.includes(': connected to ') && result;
+    }, 'a node to be asked');
     expect([stranger.code, stranger.stderr]).toEqual([6, expect.stringContaining('n1, n2, n3') as string]);
     expect((await kvorum(['backup', 'save', '--rate-limit', '5'], { cwd })).code).toBe(2);
     expect(readdirSync(cwd)).toEqual([]);

@@ -140,7 +140,11 @@ describe('lock', () => {
       ['put', 'guarded', '2'],
       ['delete', 'guarded'],
     ]) {
-      const { code, stderr } = await kvorum(...parts, '--guard', guard);
+      // Who has the lock is told only when that is quick.
+      const { code, stderr } = await until(async () => {
+        const result = await kvorum(...parts, '--guard', guard);
+        return (result.code !== 4 || / now\b/.test(result.stderr)) && result;
+      }, 'the holder to be named');
       expect({ code, stderr }).toEqual({
         code: 4,
         stderr: expect.stringContaining(`token ${String(token)}`),

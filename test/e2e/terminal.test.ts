@@ -75,16 +75,26 @@ describe.runIf(hasTerminals)('on a terminal', () => {
     const dev = startOnTerminal(['dev', ...flags], 70, { keepsInput: true });
     const press = (key: string): unknown => dev.child.stdin?.write(key);
     await untilSays(dev, /3 nodes tolerate one failure[^]*keys: k kill/);
-    const [, leader] = /leader (n\d)/.exec(dev.stdout()) ?? [];
-    press('k');
+    // A key looks at the nodes once, and on a busy machine one of them may answer too late for that.
+    const answerTo = (key: string, end: RegExp): Promise<string> => {
+      const before = dev.stdout().length;
+      press(key);
+      return until(() => end.test(dev.stdout().slice(before)) && dev.stdout().slice(before), 'an answer');
+    };
+    const leader = await until(
+      async () => /(n\d) ended by/.exec(await answerTo('k', /ended by SIGKILL|no leader to kill/))?.[1],
+      'a leader to be killed',
+    );
     await untilSays(dev, new RegExp(`${leader} ended by SIGKILL; r starts it again[^]*n\\d leads after`));
+    expect(dev.stdout()).toContain(`leader ${leader}`);
     expect(dev.stdout()).not.toContain(`${leader} leads after`);
     press('r');
     await untilSays(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d leads`));
-    const before = dev.stdout().length;
-    press('s');
-    await untilSays(dev, /serving: 3 of 3 nodes reachable/);
-    const table = dev.stdout().slice(before).split('\r\n');
+    const table = await until(async () => {
+      const shown = await answerTo('s', /\d of 3 nodes reachable/);
+      // What a node says meanwhile, as of a slow disk, is no line of the table.
+      return shown.includes('serving: 3 of 3') && !/^n\d: /m.test(shown) && shown.split('\r\n');
+    }, 'a status of all three');
     expect(table.filter((line) => /^n\d|^node/.test(line)).length).toBeGreaterThanOrEqual(8);
     for (const line of table) expect(line.length, line).toBeLessThanOrEqual(70);
     press('q');
