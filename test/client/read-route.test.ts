@@ -195,3 +195,17 @@ test('a node that seemed far is measured again while the others have many reads'
   world.run(200);
   expect(far.received.map(({ kind }) => kind)).toEqual(['ping']);
 });
+
+test('a node whose handshake was slow gets reads after one quick ping', () => {
+  const { cluster, engine, world } = new Harness();
+  const late = cluster.nodes[2] as ClusterNode;
+  world.latencyMs = (address) => (address === cluster.endpoints[2] ? 20 : 1);
+  world.run(200);
+  world.latencyMs = () => 1;
+  late.received.length = 0;
+  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const again = (): void => engine.submit(read, 10_000, again);
+  for (let i = 0; i < 500; i++) again();
+  world.run(220);
+  expect(late.received.slice(0, 2).map(({ kind }) => kind)).toEqual(['ping', 'get']);
+});

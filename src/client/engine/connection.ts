@@ -68,7 +68,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   noLeaderWords = '';
   /** It refused to act as leader; until then it is not taken for one. */
   deniedUntilMs = -Infinity;
-  /** Milliseconds from question to answer, smoothed. */
+  /** Milliseconds from question to answer; smoothed when it rises. */
   latencyMs = Infinity;
   readsOutstanding = 0;
   readonly reads: ReadStanding;
@@ -426,8 +426,9 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.clusterTime.learn(notice.leaderId, notice.clusterTimeMs);
   }
 
+  /** Whoever is busy makes a way look longer, and nothing makes it look shorter: less counts at once. */
   private measured(latencyMs: number): void {
-    this.latencyMs = this.latencyMs === Infinity ? latencyMs : 0.8 * this.latencyMs + 0.2 * latencyMs;
+    this.latencyMs = Math.min(latencyMs, 0.8 * this.latencyMs + 0.2 * latencyMs);
   }
 
   private ping(nowMs: number): void {
