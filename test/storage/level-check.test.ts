@@ -162,6 +162,19 @@ describe('found, and refused as CORRUPT, is', () => {
     expect(found).toBeGreaterThan(10);
   });
 
+  test('damage in any one of more tables than are checked at once', async () => {
+    const many = join(root, 'many');
+    // Tables of history are never merged.
+    for (let group = 0; group < 7; group++) await writeGroups(many, group, group + 1);
+    const tables = readdirSync(join(many, 'history')).filter((name) => name.endsWith('.ldb'));
+    expect(tables).toHaveLength(6);
+    for (const table of tables) {
+      const directory = copyOf(many, `many-${table}`);
+      truncateSync(join(directory, 'history', table), 100);
+      expect((await openingError(directory)).message).toContain(`${table} has 100 bytes`);
+    }
+  });
+
   test('history that is missing, or damaged in its log or its files', async () => {
     const gone = copyOf(whole, 'no-history');
     rmSync(join(gone, 'history'), { recursive: true });

@@ -7,6 +7,7 @@
 
 import { open, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { spareDescriptors } from '../disk/descriptors.js';
 import { crc32c, FieldReader, unmask } from './bytes.js';
 import { problemOfBlocks } from './tables.js';
 
@@ -14,6 +15,8 @@ const blockBytes = 32_768;
 const headerBytes = 7;
 /** Blocks read and checked in one go: about a millisecond. */
 const blocksPerRead = 8;
+/** So the next ones are read while one is checked; no more than the descriptors that a node holds back. */
+const tablesAtOnce = spareDescriptors;
 /** Of a batch: the number of its first operation, then how many it holds. */
 const batchHeaderBytes = 12;
 
@@ -38,11 +41,29 @@ export async function findStoreDamage(directory: string): Promise<string | undef
   }
   const manifest = await readManifest(join(directory, manifestName));
   if (manifest === undefined) return `its file ${manifestName} cannot be understood`;
-  for (const [table, bytes] of manifest.tables) {
-    const problem = await problemOfTable(directory, names, table, bytes);
-    if (problem !== undefined) return problem;
+  const problem = await problemOfTables(directory, names, manifest);
+  return problem ?? (await problemOfLogs(directory, names, manifest));
+}
+
+/** Of the first one that has one. */
+async function problemOfTables(
+  directory: string,
+  names: readonly string[],
+  manifest: Manifest,
+): Promise<string | undefined> {
+  const tables = [...manifest.tables];
+  for (let first = 0; first < tables.length; first += tablesAtOnce) {
+    const some = tables.slice(first, first + tablesAtOnce);
+    // Settled: whoever tries again for want of descriptors must find none of these open.
+    const results = await Promise.allSettled(
+      some.map(([table, bytes]) => problemOfTable(directory, names, table, bytes)),
+    );
+    for (const result of results) {
+      if (result.status === 'rejected') throw result.reason;
+      if (result.value !== undefined) return result.value;
+    }
   }
-  return problemOfLogs(directory, names, manifest);
+  return undefined;
 }
 
 async function problemOfTable(

@@ -132,9 +132,9 @@ function isRight(block: Buffer): boolean {
 }
 
 async function read(file: FileHandle, { offset, bytes }: Place): Promise<Buffer> {
-  const buffer = Buffer.alloc(bytes);
-  await file.read(buffer, 0, bytes, offset);
-  return buffer;
+  const buffer = Buffer.allocUnsafe(bytes);
+  const { bytesRead } = await file.read(buffer, 0, bytes, offset);
+  return buffer.fill(0, bytesRead);
 }
 
 function wrongBlock({ offset, bytes }: Place): string {
