@@ -242,7 +242,7 @@ export class ClusterNode implements FakeNode {
   /** Frames of all links, for asserts. */
   readonly received: ClientFrame[] = [];
   private readonly cluster: FakeCluster;
-  private readonly links = new Set<FakeLink>();
+  readonly links = new Set<FakeLink>();
   private held: (() => void)[] = [];
 
   constructor(cluster: FakeCluster, nodeId: string, address: string) {

@@ -209,3 +209,21 @@ test('a node whose handshake was slow gets reads after one quick ping', () => {
   world.run(220);
   expect(late.received.slice(0, 2).map(({ kind }) => kind)).toEqual(['ping', 'get']);
 });
+
+test('the pong of an earlier ping does not make a node look near', () => {
+  const { cluster, engine, world } = new Harness();
+  const far = cluster.nodes[2] as ClusterNode;
+  world.latencyMs = (address) => (address === cluster.endpoints[2] ? 20 : 1);
+  world.run(200);
+  far.received.length = 0;
+  const pong = (): void => {
+    for (const link of far.links) far.answer(link, { kind: 'pong', requestId: 1 });
+    world.at(world.nowMs + 1, pong);
+  };
+  pong();
+  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const again = (): void => engine.submit(read, 10_000, again);
+  for (let i = 0; i < 500; i++) again();
+  world.run(200);
+  expect(far.received.map(({ kind }) => kind)).toEqual(['ping']);
+});

@@ -84,6 +84,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   private readonly streams: StreamTable;
   private readonly outbox: Outbox;
   private readonly liveness: Liveness;
+  /** Of the last ping. The pong of an earlier one, which stood behind many answers, measures nothing. */
+  private pingId = 0;
   private blockedUntilMs = -Infinity;
   /** The link took nothing when it was given something last: its buffer is full, or it is closing. */
   private isRefusing = false;
@@ -346,7 +348,7 @@ export class Connection implements LinkOwner, RequestCarrier {
         return;
       case 'pong': {
         const roundTripMs = this.liveness.roundTripMs(nowMs);
-        if (roundTripMs !== undefined) this.measured(roundTripMs);
+        if (roundTripMs !== undefined && frame.requestId === this.pingId) this.measured(roundTripMs);
         return;
       }
       case 'error':
@@ -432,7 +434,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   }
 
   private ping(nowMs: number): void {
-    this.outbox.add({ kind: 'ping', requestId: this.context.nextRequestId() }, undefined, 0);
+    this.pingId = this.context.nextRequestId();
+    this.outbox.add({ kind: 'ping', requestId: this.pingId }, undefined, 0);
     this.flush(nowMs);
   }
 
