@@ -70,7 +70,7 @@ export interface Mirrored {
 }
 
 export interface MirrorControl {
-  /** Once the nodes that it follows run. Resolves when it has begun to follow, or `signal` has aborted. */
+  /** Once the nodes that it follows run. Resolves when it has begun, takes too long, or `signal` aborts. */
   start(signal: AbortSignal): Promise<void>;
   /** Lets it take over; `undefined`: the signal has aborted before. */
   finish(signal: AbortSignal): Promise<Mirrored | undefined>;

@@ -208,11 +208,12 @@ export class ChaosRun {
 
   /** Rejects with UNAVAILABLE when the cluster does not form, or a load process failed. */
   async run(): Promise<ChaosEvidence> {
-    const { plan, onPhase } = this.options;
+    const { plan, mirror, onPhase } = this.options;
     const { signal } = this.interrupting;
     try {
       await this.startNodes();
-      await this.options.mirror?.start(signal);
+      if (mirror !== undefined) onPhase('starting the mirror');
+      await mirror?.start(signal);
       onPhase('loading and tormenting the cluster');
       const loadFromNs = this.clock.nowNs();
       if (!signal.aborted) await this.startLoads();
