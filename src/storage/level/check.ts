@@ -7,7 +7,6 @@
 
 import { open, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { spareDescriptors } from '../disk/descriptors.js';
 import { crc32c, FieldReader, unmask } from './bytes.js';
 import { problemOfBlocks } from './tables.js';
 
@@ -15,8 +14,8 @@ const blockBytes = 32_768;
 const headerBytes = 7;
 /** Blocks read and checked in one go: about a millisecond. */
 const blocksPerRead = 8;
-/** So the next ones are read while one is checked; no more than the descriptors that a node holds back. */
-const tablesAtOnce = spareDescriptors;
+/** So the next ones are read while one is checked; LevelDB itself opens more files than that afterwards. */
+const tablesAtOnce = 4;
 /** Of a batch: the number of its first operation, then how many it holds. */
 const batchHeaderBytes = 12;
 
