@@ -58,7 +58,21 @@ export const regressions: readonly Regression[] = [
     found: 'server: a leader whose disk was full kept the whole cluster from taking writes (seed 60029)',
     plan: leaderWithFullDisk(),
   },
+  {
+    found:
+      'sim: a log was damaged while the removal of another member was on its way to the leader, which ' +
+      'left two votes and one of them without its data (seed 1704803)',
+    plan: damageBehindRemoval(),
+  },
 ];
+
+function damageBehindRemoval(): Plan {
+  const plan = planWith(1, [
+    { kind: 'changeMember', atMs: 4_000, node: 2, change: 'remove' },
+    { kind: 'damage', atMs: 4_001, node: 1, downMs: 2_000, damage: 'misdirected', position: 0.1 },
+  ]);
+  return { ...withPuts(plan), spares: [] };
+}
 
 /** The disk of the leader fills and stays so for ever, while the others have room. */
 function leaderWithFullDisk(): Plan {

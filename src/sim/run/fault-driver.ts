@@ -200,7 +200,8 @@ export class FaultDriver {
       crash: (fault) => this.machineOf(fault)?.crash(fault),
       damage: this.onMachine((machine, fault) => {
         // What is not there yet cannot be damaged, and before all are members nobody has it in safety.
-        const isSafe = this.world.plan.spares === undefined || hasTwoOthers(machine, this.machines);
+        const leaving = this.members?.leaving ?? [];
+        const isSafe = this.world.plan.spares === undefined || hasTwoOthers(machine, this.machines, leaving);
         if (this.isFormed && isSafe) machine.damage(fault);
       }),
       restart: this.onMachine((machine, { downMs }) => machine.restart(downMs)),

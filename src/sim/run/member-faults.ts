@@ -27,6 +27,8 @@ export class MemberFaults {
   private lastToken: string | undefined;
   /** Requests that may still have an effect. */
   private undecided = 0;
+  /** Whom those of them name that are removals. */
+  private readonly removals: string[] = [];
   /** Requests that the operator still waits for. */
   private awaited = 0;
   /** A leader counts on who is lost for as long as on anybody: what it decides meanwhile may need him. */
@@ -40,6 +42,11 @@ export class MemberFaults {
   /** A change that was asked for is tried again for some time, also beyond the healing. */
   get isAsking(): boolean {
     return this.awaited > 0;
+  }
+
+  /** Members that may be removed at any moment, though no log tells of it yet. */
+  get leaving(): readonly string[] {
+    return this.removals;
   }
 
   /** `machine`: that of the fault. */
@@ -93,12 +100,15 @@ export class MemberFaults {
     log(`the cluster is asked to ${words}`);
     this.undecided++;
     this.awaited++;
+    if (change === 'remove') this.removals.push(nodeId);
     if (change === 'promote' || change === 'replace') this.world.letVote(heir ?? nodeId);
     this.operator.ask({ change, nodeId, by: heir, address }, requestTimeoutMs, (error) => {
       log(`${words}: ${error?.message ?? 'done'}`);
       this.awaited--;
       // What was not answered in time may yet be decided, and nobody will tell.
-      if (error === undefined || isVerdict(error)) this.undecided--;
+      const isDecided = error === undefined || isVerdict(error);
+      if (isDecided) this.undecided--;
+      if (isDecided && change === 'remove') this.removals.splice(this.removals.indexOf(nodeId), 1);
       const isKnown = error === undefined && this.undecided === 0 && machine.address === address;
       if (isKnown) machine.leaveOldAddresses();
     });
@@ -143,11 +153,17 @@ export class MemberFaults {
 
 /**
  * Whether two others vote besides the node, as far as anybody knows: each of its entries has another copy.
+ * Those who are `leaving` do not count.
  */
-export function hasTwoOthers({ nodeId }: Machine, machines: readonly Machine[]): boolean {
+export function hasTwoOthers(
+  { nodeId }: Machine,
+  machines: readonly Machine[],
+  leaving: readonly string[],
+): boolean {
+  const stays = (voter: string): boolean => voter !== nodeId && !leaving.includes(voter);
   const configurations = machines.flatMap(({ node }) => node?.raft?.configuration ?? []);
   const haveTwoOthers = configurations.every(({ voters, outgoingVoters = voters }) =>
-    [voters, outgoingVoters].every((all) => all.filter((voter) => voter !== nodeId).length >= 2),
+    [voters, outgoingVoters].every((all) => all.filter(stays).length >= 2),
   );
   // While nobody is up nobody knows.
   return configurations.length > 0 && haveTwoOthers;
