@@ -1,5 +1,6 @@
 // The last step of the build: deletes the declarations that no entry point of the package leads to. They are
-// more than half of them, and nobody who installs the package could use one.
+// more than half of them, and nobody who installs the package could use one. And of modules that are nothing
+// but declarations the empty code, which nothing loads.
 
 import { readFileSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -7,20 +8,26 @@ import { dirname, join } from 'node:path';
 const root = join(import.meta.dirname, '..');
 const { exports: entries } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
+/** The paths of the package's own modules that a file imports, without their ending. */
+function importsOf(file) {
+  const found = readFileSync(file, 'utf8').matchAll(/\b(?:from|import)\b[\s(]*['"](\.[^'"]+)\.js['"]/g);
+  return [...found].map(([, name]) => join(dirname(file), name));
+}
+
 const needed = new Set();
 const follow = (file) => {
   if (needed.has(file)) return;
   needed.add(file);
-  for (const [, name] of readFileSync(file, 'utf8').matchAll(
-    /\b(?:from|import)\b[\s(]*['"](\.[^'"]+)\.js['"]/g,
-  )) {
-    follow(join(dirname(file), `${name}.d.ts`));
-  }
+  for (const path of importsOf(file)) follow(`${path}.d.ts`);
 };
 for (const { types } of Object.values(entries)) if (types !== undefined) follow(join(root, types));
 
 const dist = join(root, 'dist');
-for (const name of readdirSync(dist, { recursive: true })) {
-  const file = join(dist, name);
-  if (file.endsWith('.d.ts') && !needed.has(file)) rmSync(file);
+const files = readdirSync(dist, { recursive: true }).map((name) => join(dist, name));
+for (const file of files) if (file.endsWith('.d.ts') && !needed.has(file)) rmSync(file);
+
+const code = files.filter((file) => file.endsWith('.js'));
+const loaded = new Set(code.flatMap(importsOf).map((path) => `${path}.js`));
+for (const file of code) {
+  if (!loaded.has(file) && readFileSync(file, 'utf8').trim() === 'export {};') rmSync(file);
 }
