@@ -25,7 +25,7 @@ export type CommandLevels = Readonly<
 >;
 
 /** The levels that this software reads and writes. */
-export const formatLevels = { min: 1, max: 6 } as const;
+export const formatLevels = { min: 1, max: 7 } as const;
 
 /**
  * Software of a lower level takes the members of the formation for those of all times. Entries about the
