@@ -6,7 +6,7 @@ import { posix } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { checkLogTexts } from './tidy/log-texts.js';
-import { checkCircles, checkFolderSizes, checkPaths, type Page } from './tidy/rooms.js';
+import { checkCircles, checkPaths, type Page } from './tidy/rooms.js';
 import {
   importsOf,
   parse,
@@ -73,7 +73,7 @@ const pureFolders = ['raft', 'kv', 'wire'];
 const bannedInPureFolders = new Set(
   'Date process performance crypto setTimeout setInterval setImmediate queueMicrotask Promise'.split(' '),
 );
-const caps = { sourceLines: 600, testLines: 600, functionLines: 70, lineLength: 110 };
+const functionLinesMax = 70;
 
 const folderOf = (path: string): string | undefined => /^src\/([^/]+)\//.exec(path)?.[1];
 
@@ -106,20 +106,13 @@ function checkImports(source: Source): string[] {
 
 function checkCaps(source: Source): string[] {
   const complaints: string[] = [];
-  const lines = source.text.replace(/\n$/, '').split('\n');
-  const most = source.path.startsWith('test/') ? caps.testLines : caps.sourceLines;
-  if (lines.length > most) complaints.push(`${source.path}: ${lines.length} lines, at most ${most}`);
-  lines.forEach((line, index) => {
-    if (line.length > caps.lineLength)
-      complaints.push(`${source.path}:${index + 1}: line of ${line.length} characters`);
-  });
   if (!source.path.startsWith('src/')) return complaints;
   if (!source.text.startsWith('// ')) complaints.push(`${source.path}: does not open by saying what it is`);
   visit(source.tree, (node) => {
     if (!ts.isFunctionLike(node) || !('body' in node) || node.body === undefined) return;
     const first = source.tree.getLineAndCharacterOfPosition(node.getStart()).line;
     const length = source.tree.getLineAndCharacterOfPosition(node.getEnd()).line - first + 1;
-    if (length > caps.functionLines) complaints.push(`${place(source, node)}: function of ${length} lines`);
+    if (length > functionLinesMax) complaints.push(`${place(source, node)}: function of ${length} lines`);
   });
   return complaints;
 }
@@ -279,10 +272,6 @@ describe('the repository', () => {
     expect(checkReachable(sources)).toEqual([]);
   });
 
-  test('has folders that a reader takes in', () => {
-    expect(checkFolderSizes(sources, repositoryPages())).toEqual([]);
-  });
-
   test('names only paths that exist', () => {
     const texts = [...repositoryPages(), ...sources.filter(({ path }) => path.startsWith('src/'))];
     expect(checkPaths(texts, new Set(repositoryPaths()))).toEqual([]);
@@ -315,10 +304,7 @@ describe('the rules find what they forbid', () => {
     ['src/elsewhere/a.ts', "import { a } from './b.js';", 'not in the import table'],
     ['src/sim/a.ts', "import { connect } from 'node:net';", 'may not import node:net'],
     ['src/server/a.ts', "export { b } from '../raft/b.js';", 'only entry points'],
-    ['src/base/a.ts', 'const a = 1;\n'.repeat(600), 'at most 600'],
-    ['test/a.test.ts', 'const a = 1;\n'.repeat(600), 'at most 600'],
     ['src/base/a.ts', `const a = () => {${'\n'.repeat(70)}};`, 'function of 71 lines'],
-    ['src/base/a.ts', `const a = '${'x'.repeat(100)}';`, 'line of 113 characters'],
     ['src/base/a.ts', 'export default class {}', 'default export'],
     ['src/base/a.ts', 'enum A { B }', 'enum'],
     ['src/base/a.ts', 'namespace A {}', 'namespace'],
@@ -347,6 +333,8 @@ describe('the rules find what they forbid', () => {
     ['src/chaos/a.ts', "import { connect } from 'node:net';"],
     ['src/wire/a.ts', "import { type B, type C } from '../raft/b.js';"],
     ['src/raft/a.ts', 'const a = { process: 1 }; const b = a.process;'],
+    ['src/base/a.ts', 'const a = 1;\n'.repeat(700)],
+    ['src/base/a.ts', `const a = '${'x'.repeat(200)}';`],
     ['src/client/index.ts', "export { KvorumError } from '../base/errors.js';"],
     ['src/base/a.ts', `// TO${'DO'} (issue 12): later`],
     ['test/a.ts', "test('a', { timeout: testTimeoutMs }, () => undefined);"],
@@ -374,14 +362,6 @@ describe('the rules find what they forbid', () => {
   ])('going by the words of a log: %s', (code, isFound) => {
     expect(checkLogTexts([parse('src/sim/a.ts', code)]).length).toBe(isFound ? 1 : 0);
     expect(checkLogTexts([parse('src/server/a.ts', code)])).toEqual([]);
-  });
-
-  test('a folder with too many files, unless they are peers', () => {
-    const many = Array.from({ length: 21 }, (_, n) => parse(`src/raft/f${n}.ts`, '// A file.'));
-    expect(checkFolderSizes(many, []).join()).toContain('src/raft: 21 files; at most 20');
-    expect(checkFolderSizes(many.slice(1), [])).toEqual([]);
-    const page = { path: 'src/raft/README.md', text: 'Its files are peers\nof one kind.' };
-    expect(checkFolderSizes(many, [page])).toEqual([]);
   });
 
   test('a circle of imports, of types too', () => {

@@ -3,7 +3,7 @@
 
 import { fileURLToPath } from 'node:url';
 import { defineConfig, mergeConfig } from 'vitest/config';
-import tests from '../vitest.config.js';
+import tests from '../../vitest.config.js';
 import { mutants } from './list.js';
 import { applyMutant } from './mutant.js';
 import { readSource } from './workshop.js';

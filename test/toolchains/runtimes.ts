@@ -32,7 +32,7 @@ try {
     const use = (): Promise<unknown> => workplace.run([...client, 'service.mjs'], workplace.folder);
     outcomes.push(await workplace.attempt(name, use));
   }
-  const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--config', 'test/vitest.config.ts'];
+  const vitest = ['node_modules/vitest/vitest.mjs', 'run'];
   for (const version of nodeVersions) {
     const command = ['node', ...vitest, ...process.argv.slice(2)];
     const run = (): Promise<void> => workplace.show(command, join(modules, `node${version}`, 'bin'));

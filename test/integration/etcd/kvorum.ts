@@ -8,7 +8,7 @@ import {
   type StepResult,
   type Watch,
   type WatchEvent,
-} from '../../src/client/index.js';
+} from '../../../src/client/index.js';
 import type { Answer, Code, PlainEntry, PlainEvent, PlainOutcome, PlainResult, Told } from './answers.js';
 import type { Operation } from './operations.js';
 

@@ -3,12 +3,13 @@
 // is, as `differential.test.ts` does.
 
 import { afterAll, expect, test } from 'vitest';
-import type { Watch, WatchOptions } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
-import { Dice } from '../../src/sim/world/dice.js';
-import { endAll } from '../e2e/processes.js';
+import type { Watch, WatchOptions } from '../../../src/client/index.js';
+import { testCluster } from '../../../src/sim/index.js';
+import { Dice } from '../../../src/sim/world/dice.js';
+import { endAll } from '../../e2e/processes.js';
+import { describeWithProgram } from '../programs.js';
 import type { Told } from './answers.js';
-import { Etcd, program, type EtcdWatch } from './etcd.js';
+import { Etcd, type EtcdWatch } from './etcd.js';
 import { askKvorum, toldByKvorum } from './kvorum.js';
 import { lastWrites, randomWatch, randomWrite, type Operation } from './operations.js';
 
@@ -117,42 +118,44 @@ class Comparison {
   }
 }
 
-test.skipIf(program === undefined)(`${eventsMin} events of random watches are etcd's`, async () => {
-  await using cluster = await testCluster({ seed });
-  const kv = cluster.client();
-  const etcd = await Etcd.start(program ?? '');
-  const dice = new Dice(seed, 'watches for etcd');
-  const comparison = new Comparison(etcd);
-  let revision = 0;
-  let compacted = 0;
-  const write = async (operation: Operation): Promise<number> => {
-    const ours = await askKvorum(kv, operation);
-    // What kvorum refuses, etcd would do in part of the cases: `differential.test.ts` is about that.
-    if ('refused' in ours) return revision;
-    expect(ours, JSON.stringify(operation)).toEqual(await etcd.answer(operation));
-    revision = ours.revision;
-    return revision;
-  };
-  for (let round = 1; round <= rounds; round++) {
-    for (let written = 0; written < writesPerRound; written++) {
-      if (dice.chance(0.2)) {
-        const options = randomWatch(dice, revision, compacted);
-        await comparison.open(kv.watch(options), options, compacted);
+describeWithProgram('etcd', 'compared with etcd', (program) => {
+  test(`${eventsMin} events of random watches are etcd's`, async () => {
+    await using cluster = await testCluster({ seed });
+    const kv = cluster.client();
+    const etcd = await Etcd.start(program);
+    const dice = new Dice(seed, 'watches for etcd');
+    const comparison = new Comparison(etcd);
+    let revision = 0;
+    let compacted = 0;
+    const write = async (operation: Operation): Promise<number> => {
+      const ours = await askKvorum(kv, operation);
+      // What kvorum refuses, etcd would do in part of the cases: `differential.test.ts` is about that.
+      if ('refused' in ours) return revision;
+      expect(ours, JSON.stringify(operation)).toEqual(await etcd.answer(operation));
+      revision = ours.revision;
+      return revision;
+    };
+    for (let round = 1; round <= rounds; round++) {
+      for (let written = 0; written < writesPerRound; written++) {
+        if (dice.chance(0.2)) {
+          const options = randomWatch(dice, revision, compacted);
+          await comparison.open(kv.watch(options), options, compacted);
+        }
+        await write(randomWrite(dice, revision));
       }
-      await write(randomWrite(dice, revision));
+      const [put, deletion] = lastWrites;
+      await comparison.compare(await write(put), await write(deletion));
+      comparison.closeSome(dice);
+      if (dice.chance(0.5)) {
+        compacted = Math.max(compacted + 1, revision - dice.integer(0, 100));
+        const compaction = { kind: 'compact', revision: compacted } as const;
+        await Promise.all([askKvorum(kv, compaction), etcd.answer(compaction)]);
+        // Until every node has applied it.
+        await cluster.advance(1_000);
+      }
     }
-    const [put, deletion] = lastWrites;
-    await comparison.compare(await write(put), await write(deletion));
-    comparison.closeSome(dice);
-    if (dice.chance(0.5)) {
-      compacted = Math.max(compacted + 1, revision - dice.integer(0, 100));
-      const compaction = { kind: 'compact', revision: compacted } as const;
-      await Promise.all([askKvorum(kv, compaction), etcd.answer(compaction)]);
-      // Until every node has applied it.
-      await cluster.advance(1_000);
-    }
-  }
-  expect(comparison.met.events).toBeGreaterThan(eventsMin);
-  // Watches met history that was gone, in each of the ways.
-  expect(Math.min(...Object.values(comparison.met))).toBeGreaterThan(10);
+    expect(comparison.met.events).toBeGreaterThan(eventsMin);
+    // Watches met history that was gone, in each of the ways.
+    expect(Math.min(...Object.values(comparison.met))).toBeGreaterThan(10);
+  });
 });

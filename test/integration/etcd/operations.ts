@@ -6,8 +6,8 @@ import type {
   Step,
   Transaction,
   WatchOptions,
-} from '../../src/client/index.js';
-import type { Dice } from '../../src/sim/world/dice.js';
+} from '../../../src/client/index.js';
+import type { Dice } from '../../../src/sim/world/dice.js';
 
 export type Operation =
   | { readonly kind: 'put'; readonly key: string; readonly value: string }

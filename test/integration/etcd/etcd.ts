@@ -3,14 +3,12 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { Agent, request, type IncomingMessage } from 'node:http';
-import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { CompareOptions, Step, Transaction, Wanted, WatchOptions } from '../../src/client/index.js';
-import { freePorts } from '../../src/cli/local-cluster.js';
-import { onEnd, temporaryFolder } from '../e2e/processes.js';
-import { until } from '../waiting.js';
+import type { CompareOptions, Step, Transaction, Wanted, WatchOptions } from '../../../src/client/index.js';
+import { freePorts } from '../../../src/cli/local-cluster.js';
+import { onEnd, temporaryFolder } from '../../e2e/processes.js';
+import { until } from '../../waiting.js';
 import type { Answer, Code, PlainEntry, PlainEvent, PlainOutcome, PlainResult, Told } from './answers.js';
 import type { Operation, Span } from './operations.js';
 
@@ -61,10 +59,6 @@ interface WatchResponse {
 type Json = Readonly<Record<string, unknown>>;
 
 const firstRevision = 1;
-const folders = [process.env['ETCD_BIN'], ...(process.env['PATH'] ?? '').split(delimiter)];
-
-/** That of etcd; `undefined`: there is none. */
-export const program = folders.flatMap((folder) => (folder ? [join(folder, 'etcd')] : [])).find(existsSync);
 
 export interface EtcdWatch {
   /** Everything through the revision, which changes something that is watched. */

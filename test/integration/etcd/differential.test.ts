@@ -2,11 +2,12 @@
 // Runs where ETCD_BIN names the folder of etcd's program, or PATH has it: `npm run test:etcd`.
 
 import { afterAll, expect, test } from 'vitest';
-import { testCluster } from '../../src/sim/index.js';
-import { Dice } from '../../src/sim/world/dice.js';
-import { endAll } from '../e2e/processes.js';
+import { testCluster } from '../../../src/sim/index.js';
+import { Dice } from '../../../src/sim/world/dice.js';
+import { endAll } from '../../e2e/processes.js';
+import { describeWithProgram } from '../programs.js';
 import type { Answer } from './answers.js';
-import { Etcd, program } from './etcd.js';
+import { Etcd } from './etcd.js';
 import { askKvorum } from './kvorum.js';
 import { randomOperation, type Operation } from './operations.js';
 
@@ -48,30 +49,32 @@ async function answerOfEtcd(etcd: Etcd, operation: Operation, kvorum: Answer): P
   return etcd.answer(operation);
 }
 
-test.skipIf(program === undefined)(`${operations} random operations have the answers of etcd`, async () => {
-  await using cluster = await testCluster({ seed });
-  const kv = cluster.client();
-  const etcd = await Etcd.start(program ?? '');
-  const dice = new Dice(seed, 'operations for etcd');
-  const met = new Map<string, number>();
-  let revision = 0;
-  for (let number = 1; number <= operations; number++) {
-    const operation = randomOperation(dice, revision);
-    const ours = await askKvorum(kv, operation);
-    const theirs = await answerOfEtcd(etcd, operation, ours);
-    if ('revision' in ours) revision = Math.max(revision, ours.revision);
-    const kind = 'refused' in theirs ? theirs.refused : operation.kind;
-    met.set(kind, (met.get(kind) ?? 0) + 1);
-    const words = `seed ${seed}, operation ${number}: ${JSON.stringify(operation)}`;
-    expect(ours, words).toEqual(expectedOf(operation, theirs));
-  }
-  // All of it was there, and refusals are not what most of it was.
-  expect(Object.fromEntries(met)).toMatchObject({
-    txn: expect.any(Number) as number,
-    WRITTEN_TWICE: expect.any(Number) as number,
-    COMPACTED: expect.any(Number) as number,
-    FUTURE_REVISION: expect.any(Number) as number,
-    compact: expect.any(Number) as number,
+describeWithProgram('etcd', 'compared with etcd', (program) => {
+  test(`${operations} random operations have the answers of etcd`, async () => {
+    await using cluster = await testCluster({ seed });
+    const kv = cluster.client();
+    const etcd = await Etcd.start(program);
+    const dice = new Dice(seed, 'operations for etcd');
+    const met = new Map<string, number>();
+    let revision = 0;
+    for (let number = 1; number <= operations; number++) {
+      const operation = randomOperation(dice, revision);
+      const ours = await askKvorum(kv, operation);
+      const theirs = await answerOfEtcd(etcd, operation, ours);
+      if ('revision' in ours) revision = Math.max(revision, ours.revision);
+      const kind = 'refused' in theirs ? theirs.refused : operation.kind;
+      met.set(kind, (met.get(kind) ?? 0) + 1);
+      const words = `seed ${seed}, operation ${number}: ${JSON.stringify(operation)}`;
+      expect(ours, words).toEqual(expectedOf(operation, theirs));
+    }
+    // All of it was there, and refusals are not what most of it was.
+    expect(Object.fromEntries(met)).toMatchObject({
+      txn: expect.any(Number) as number,
+      WRITTEN_TWICE: expect.any(Number) as number,
+      COMPACTED: expect.any(Number) as number,
+      FUTURE_REVISION: expect.any(Number) as number,
+      compact: expect.any(Number) as number,
+    });
+    expect(met.get('txn')).toBeGreaterThan(operations / 4);
   });
-  expect(met.get('txn')).toBeGreaterThan(operations / 4);
 });

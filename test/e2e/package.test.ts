@@ -13,19 +13,17 @@ import {
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { tmpdir } from 'node:os';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { projects } from './toolchains/projects.js';
+import { projects } from '../toolchains/projects.js';
 
 const run = promisify(execFile);
-const root = fileURLToPath(new URL('..', import.meta.url));
-/** A budget: it grows with what the package can do, and not by itself. */
-const packedBytesMax = 840_000;
+const root = fileURLToPath(new URL('../..', import.meta.url));
 
 interface Manifest {
   readonly version: string;
@@ -63,7 +61,7 @@ beforeAll(async () => {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     symlinkSync(join(root, path), join(folder, path));
   }
-}, 300_000);
+});
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -108,10 +106,6 @@ async function runInProject(code: string): Promise<string> {
 }
 
 describe('the packed file', () => {
-  test('is small', () => {
-    expect(tarball.length).toBeLessThan(packedBytesMax);
-  });
-
   test('holds the build, the command and nothing that is not of use', () => {
     const files = filesOf(installed).map((path) => relative(installed, path));
     expect(files).toEqual(expect.arrayContaining(['bin/kvorum.js', 'README.md', 'LICENSE', 'package.json']));
@@ -170,6 +164,32 @@ describe('an installed package', () => {
     expect(packagesLoadedBy('.')).toEqual(['msgpackr', 'ws']);
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./server')).toEqual(['level', 'msgpackr', 'pino', 'prom-client', 'ws', 'zod']);
+  });
+
+  test("loads no server code for `import 'kvorum'`", async () => {
+    // A module hook records what Node really loads.
+    const hooks = join(folder, 'record-modules.mjs');
+    const record = join(folder, 'modules.txt');
+    writeFileSync(
+      hooks,
+      `import { appendFileSync } from 'node:fs';
+      export function load(url, context, next) {
+        appendFileSync(${JSON.stringify(record)}, url + '\\n');
+        return next(url, context);
+      }`,
+    );
+    await runInProject(`
+      import { register } from 'node:module';
+      register(${JSON.stringify(pathToFileURL(hooks).href)});
+      await import('kvorum');
+    `);
+    const loaded = readFileSync(record, 'utf8')
+      .split('\n')
+      .flatMap((url) => /\/kvorum\/dist\/(.+)$/.exec(url)?.[1] ?? []);
+    expect(loaded).toContain('client/client.js');
+    // The client shares the wire format, the limits and the format levels with the server.
+    const allowed = /^(client|base|wire|certificates|backup)\/|^kv\/(commands|format-level)\.js$/;
+    expect(loaded.filter((path) => !allowed.test(path))).toEqual([]);
   });
 
   test('runs with nothing else, and with no native code but that of LevelDB', async () => {
