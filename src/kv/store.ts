@@ -97,6 +97,11 @@ export interface OrderedStore {
    * when it is closed.
    */
   openView(): StoreView;
+  /**
+   * The disk is low: starts to free the space of everything that was deleted, however little. Cheap when
+   * there is nothing to free. Absent from stores whose deletions free their space at once.
+   */
+  reclaimSpace?(freeBytes: number): void;
 }
 
 /** A store that its owner closes. */

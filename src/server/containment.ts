@@ -50,6 +50,7 @@ function containStore(store: OpenStore, contain: Contain): OpenStore {
     writeBatch: (operations, done, isAwaited) =>
       store.writeBatch(operations, contained(contain, done), isAwaited),
     openView: () => containView(store.openView(), contain),
+    reclaimSpace: (freeBytes) => store.reclaimSpace?.(freeBytes),
     bytesOnDisk: () => store.bytesOnDisk(),
     close: (done) => store.close(contained(contain, done)),
   };

@@ -40,3 +40,21 @@ test('the log keeps as many spares as a cut takes, and one more', () => {
   const wal = { ...defaultNodeConfig.wal, segmentBytes: 16 * mebibyte };
   expect(spareSegmentsMaxOf({ ...defaultNodeConfig, wal })).toBe(9);
 });
+
+test.each([
+  { free: 5, requests: [] },
+  { free: 3, requests: [3 * segmentBytes] },
+])('the store reclaims space at once only while the disk is low: %j', ({ free, requests }) => {
+  const env = {
+    clock: { nowMs: () => 0 },
+    disk: {
+      freeBytes: (done: (error: undefined, bytes: number) => void) => done(undefined, free * segmentBytes),
+    },
+    report: () => undefined,
+  };
+  const wal = { isOverQuota: false, logBytes: 0, spareBytes: 0, noteRoom: () => undefined };
+  const seen: number[] = [];
+  const store = { reclaimSpace: (freeBytes: number) => void seen.push(freeBytes) };
+  new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal, store).check();
+  expect(seen).toEqual(requests);
+});

@@ -116,7 +116,7 @@ export class Replica implements LoopSink {
     this.lease = new LeaseGuard(context);
     this.observeStamps(options.recovered.log.recentEntries);
     this.proposals = new Proposals(config.limits, options.software.commandLevels.principal);
-    this.freeSpace = new FreeSpace(env, options.wal, config.wal);
+    this.freeSpace = new FreeSpace(env, options.wal, config.wal, options.store);
     this.writer = new StoreWriter(context, {
       mayFreeze: () => !this.applier.isMidEntry,
       onProgress: () => {

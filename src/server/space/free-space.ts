@@ -7,6 +7,7 @@ import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientCommand } from '../../kv/commands.js';
 import { operationRules } from '../../kv/operations/index.js';
+import type { OrderedStore } from '../../kv/store.js';
 import type { Wal } from '../../storage/wal/wal.js';
 import type { ServerEnv } from '../events.js';
 import type { WalConfig } from '../config/node-config.js';
@@ -36,7 +37,7 @@ export class FreeSpace {
   private nextHandOverMs: Millis = 0;
   private handOverIntervalMs = handOverIntervalMsMin;
 
-  constructor(env: ServerEnv, wal: Log, config: WalConfig) {
+  constructor(env: ServerEnv, wal: Log, config: WalConfig, store: Pick<OrderedStore, 'reclaimSpace'> = {}) {
     this.env = env;
     this.wal = wal;
     this.config = config;
@@ -47,6 +48,7 @@ export class FreeSpace {
       spareBytes: () => wal.spareBytes,
       looked: (isLow, wasLow) => {
         wal.noteRoom(this.disk.freeBytes - wal.spareBytes < sparesFactor * this.disk.markBytes);
+        if (isLow) store.reclaimSpace?.(this.disk.freeBytes - wal.spareBytes);
         if (isLow !== wasLow) this.turned(isLow);
       },
     });

@@ -30,6 +30,7 @@ import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncFolder } from '../disk/node-disk.js';
 import { Batch, lentKey, type Database } from './batch.js';
 import { beginOpening, endOpening } from './opening-note.js';
+import { Reclaimer } from './reclaimer.js';
 
 const databaseOptions = {
   keyEncoding: 'buffer',
@@ -72,16 +73,11 @@ interface Both<T> {
   readonly history: T;
 }
 
-/** What LevelDB can do, and not every database of its kind. */
-type Compactable = Database & { compactRange(first: Buffer, last: Buffer): Promise<void> };
-
 /** An iterator over records. */
 interface Found {
   nextv(count: number): Promise<[Buffer, Uint8Array][]>;
   close(): Promise<void>;
 }
-
-const nothingRemoved = { count: 0, first: '', last: '' };
 
 type Snapshots = Both<ReturnType<Database['snapshot']>>;
 
@@ -96,9 +92,6 @@ const restMs = 6;
 const hurryAfterMs = 1_000;
 /** Operations between two looks at the clock. */
 const lookAfter = 64;
-
-/** So many removed records are worth a merge of their files. */
-const reclaimRecords = 200_000;
 
 /** How often the size of an open store is measured: it walks the folder. */
 const measureIntervalMs = 5_000;
@@ -173,6 +166,7 @@ async function findHistoryDamage(directory: string, historyDirectory: string): P
 }
 
 export class LevelStore implements OpenStore {
+  readonly reclaimer: Reclaimer;
   private readonly directory: string;
   private readonly databases: Both<Database>;
   private readonly descriptors: Descriptors;
@@ -180,8 +174,6 @@ export class LevelStore implements OpenStore {
   private writing = false;
   /** Why nothing more may be written. */
   private poison: KvorumError | undefined;
-  /** Records of history since space was last given back, and from where to where they were. */
-  private removed = nothingRemoved;
   private measuredBytes = 0;
   private readonly measuring: NodeJS.Timeout;
 
@@ -191,6 +183,7 @@ export class LevelStore implements OpenStore {
     const { main, history } = databases;
     this.batches = { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
     this.descriptors = descriptors;
+    this.reclaimer = new Reclaimer(main, history);
     this.measuring = setInterval(() => void this.measure(), measureIntervalMs).unref();
   }
 
@@ -259,6 +252,10 @@ export class LevelStore implements OpenStore {
       fetchRange: (range, done) => this.fetchFrom(snapshots, range, done),
       close: () => closeSnapshots(snapshots),
     };
+  }
+
+  reclaimSpace(freeBytes: number): void {
+    this.reclaimer.reclaimNow(freeBytes);
   }
 
   bytesOnDisk(): number {
@@ -370,7 +367,7 @@ export class LevelStore implements OpenStore {
       }
       if (operation.type === 'delete') {
         removals.add(operation);
-        this.noteRemoved(operation.key);
+        this.reclaimer.noteDeletion(operation.key);
         continue;
       }
       hasHistory = true;
@@ -384,29 +381,7 @@ export class LevelStore implements OpenStore {
     if (removals.bytes === 0) return;
     await removals.write();
     await syncedFolder(join(this.directory, historyFolder), this.descriptors);
-    this.reclaim();
-  }
-
-  /**
-   * LevelDB gives the space of removed records back when it merges files for other reasons, which for old
-   * history may be never: so it is told to, once there is much.
-   */
-  private reclaim(): void {
-    const { count, first, last } = this.removed;
-    if (count < reclaimRecords) return;
-    this.removed = nothingRemoved;
-    const history = this.databases.history as Compactable;
-    // Whether it succeeds or not, nothing is missing.
-    history.compactRange(Buffer.from(first, 'latin1'), Buffer.from(last, 'latin1')).catch(() => undefined);
-  }
-
-  private noteRemoved(key: ByteString): void {
-    const { count, first, last } = this.removed;
-    this.removed = {
-      count: count + 1,
-      first: count === 0 ? key : smaller(first, key),
-      last: larger(last, key),
-    };
+    this.reclaimer.deletionsWritten();
   }
 
   private getFrom(snapshots: Snapshots, key: ByteString): Uint8Array | undefined {

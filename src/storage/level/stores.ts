@@ -92,6 +92,7 @@ export class LevelStores implements Stores {
       fetchMany: (keys, done) => store.fetchMany(keys, done),
       writeBatch: (operations, done, isAwaited) => store.writeBatch(operations, done, isAwaited),
       openView: () => store.openView(),
+      reclaimSpace: (freeBytes) => store.reclaimSpace(freeBytes),
       bytesOnDisk: () => store.bytesOnDisk(),
       close: (done) => {
         this.closeOnce(opened, store).then(
