@@ -13,6 +13,7 @@ import type {
   TransactionOperation,
 } from '../kv/commands.js';
 import type { CountAnswer, TransactionAnswer, WriteAnswer } from '../wire/clients/answers.js';
+import { checkRaisedRevision } from '../wire/commands/operations.js';
 import * as check from './arguments.js';
 import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
@@ -356,6 +357,12 @@ export class KvorumClient implements Kvorum {
   async compact(revision: Revision, options: WriteOptions = check.noOptions): Promise<void> {
     const given = check.optionsOf(options, 'compact');
     await this.#write({ kind: 'compact', revision: check.revisionOf(revision, 'revision', 1) }, given);
+  }
+
+  async raiseRevision(revision: Revision, options: WriteOptions = check.noOptions): Promise<Revision> {
+    const given = check.optionsOf(options, 'raiseRevision');
+    checkRaisedRevision(check.revisionOf(revision, 'revision', 1));
+    return (await this.#write({ kind: 'raiseRevision', revision }, given)).revision;
   }
 
   async lease(options: LeaseOptions): Promise<Lease> {

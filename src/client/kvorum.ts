@@ -401,6 +401,21 @@ export interface Cluster {
    * not know it; with UNAVAILABLE, TIMEOUT, ABORTED or CLOSED.
    */
   raiseFormat(level: number, options?: CallOptions): Promise<number>;
+
+  /**
+   * Moves the store's revision forward to at least `revision`, rounded up to a multiple of 2^20, and returns
+   * the store's revision. Does nothing if the store is already there. No key changes and history stays
+   * readable. Use it when this cluster takes over from another one, so that revisions, stamped keys and fencing
+   * tokens keep rising. It cannot be undone.
+   *
+   * Fails with INVALID_ARGUMENT above 3 × 2^51; with UNSUPPORTED until the cluster is upgraded to format level
+   * 7; and as `put` does.
+   *
+   * @example
+   * await kv.raiseRevision(5_000_000);
+   * const { revision } = await kv.put('a', '1'); // above 5,000,000
+   */
+  raiseRevision(revision: Revision, options?: WriteOptions): Promise<Revision>;
 }
 
 /** The client's connections, and its end. */

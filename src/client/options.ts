@@ -501,6 +501,7 @@ export const optionNames = {
   collection: namesOf<CollectionOptions<unknown>>({ codec: true, version: true, upgrade: true }),
   revisionAt: namesOf<CallOptions>(ofCall),
   compact: namesOf<WriteOptions>(ofWrite),
+  raiseRevision: namesOf<WriteOptions>(ofWrite),
   status: namesOf<CallOptions>(ofCall),
   raiseFormat: namesOf<CallOptions>(ofCall),
   members: namesOf<CallOptions>(ofCall),

@@ -66,6 +66,12 @@ export class Change {
     this.moments.compact(revision);
   }
 
+  /** Makes a higher revision the newest one without writing anything. */
+  skipTo(revision: Revision): void {
+    this.noteMoment();
+    this.revision = revision;
+  }
+
   /** Versions and tombstones that the command has written. */
   get count(): number {
     return this.written;
@@ -156,13 +162,18 @@ export class Change {
 
   private nextSub(): number {
     if (this.written === 0) {
-      const { formatLevel, clusterTimeMs, wallTimeMs } = this.run;
-      if (formatLevel >= this.momentsLevel) {
-        this.moments.note(this.revision, clusterTimeMs, wallTimeMs, this.supersededBytes);
-      }
+      this.noteMoment();
       this.revision++;
     }
     return this.written++;
+  }
+
+  /** Records that the current revision stops being the newest at the time of this entry. */
+  private noteMoment(): void {
+    const { formatLevel, clusterTimeMs, wallTimeMs } = this.run;
+    if (formatLevel >= this.momentsLevel) {
+      this.moments.note(this.revision, clusterTimeMs, wallTimeMs, this.supersededBytes);
+    }
   }
 
   private lease(key: ByteString, before: LeaseId, now: LeaseId): void {

@@ -206,6 +206,13 @@ export interface CompactOperation {
   readonly revision: Revision;
 }
 
+/** Moves the store's revision to at least this one (revision-gaps.ts). No effect if it is there already. */
+export interface RaiseRevisionOperation {
+  readonly kind: 'raiseRevision';
+  /** 1 .. `kvLimits.raisedRevisionMax`. */
+  readonly revision: Revision;
+}
+
 /** A lease begins: what is written under it is deleted when nobody has kept it for its time. */
 export interface GrantLeaseOperation {
   readonly kind: 'grantLease';
@@ -247,6 +254,7 @@ export type ClientOperation =
   | CloseSessionOperation
   | TransactionOperation
   | CompactOperation
+  | RaiseRevisionOperation
   | GrantLeaseOperation
   | KeepLeasesOperation
   | RevokeLeaseOperation;
@@ -431,6 +439,8 @@ export const kvLimits = {
   leaseTableBytesMax: 128 * 1_048_576,
   /** Leases that one command keeps. */
   keptLeasesMax: 1_000,
+  /** The highest revision that `raiseRevision` accepts. Leaves 2^51 revisions for writes and restores. */
+  raisedRevisionMax: 3 * 2 ** 51,
   /** Room for the URI of any identity. */
   principalBytesMax: 160,
 } as const;

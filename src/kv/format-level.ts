@@ -49,6 +49,7 @@ export const commandLevels: CommandLevels = {
   principal: 4,
   sessionSlot: 6,
   deadlinePages: 6,
+  raiseRevision: 7,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,

@@ -54,6 +54,7 @@ import {
   type Version,
 } from './records/schema.js';
 import { Removal } from './removal.js';
+import { mayEndGap } from './revision-gaps.js';
 import { beginRun, provideTo, type EntryToApply, type Run } from './run.js';
 import { hashHex, StateHashes } from './state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './store.js';
@@ -492,13 +493,14 @@ export class StateMachine {
   }
 
   /**
-   * Every revision has a record, but for those that compaction `removed`: a history that has lost its end
-   * would show only when that is read.
+   * Every revision has a record, but for those that compaction `removed` or a raise skipped: a history that
+   * has lost its end would show only when that is read.
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
     this.store.fetchRange(historyEnd({ revision, sub: subMax }), (error, [last]) => {
       const found = last === undefined ? 0 : placeOf(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
+      if (mayEndGap(revision)) return done(undefined);
       done(corrupt(appliedKey, `is of revision ${revision}, but history ends at ${found}`));
     });
   }

@@ -161,6 +161,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
   },
   revisionAt: { given: [[new Date(0), 'date']], options: ofCall },
   compact: { given: [[1, 'count']], options: ofWrite },
+  raiseRevision: { given: [[1, 'count']], options: ofWrite },
   lease: { given: [], options: { ttlMs: 'other', ...ofWrite } },
   keep: { given: [[() => 'done', 'function']], options: { ttlMs: 'other', ...ofWrite } },
   grantLease: { given: [], options: { ttlMs: 'other', ...ofWrite } },

@@ -154,6 +154,8 @@ export class Twin {
       this.compact(operation.revision);
       return this.result('OK');
     }
+    if (operation.kind === 'raiseRevision')
+      throw new Error('the twin keeps one state per revision, without gaps');
     if (operation.kind === 'deleteRange') {
       const { start, end } = operation;
       const victims = [...now.keys()].filter((key) => key >= start && (end === undefined || key < end));

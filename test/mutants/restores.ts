@@ -23,7 +23,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'raiseOf(saved.revision, wallTimeMs);',
+        find: 'marginAfterLoss(saved.revision, wallTimeMs);',
         replace: '0;',
       },
     ],
@@ -32,7 +32,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR1b',
     name: 'a second restore has the revisions of the first',
     test: saved('is above all that was written after an earlier restore, of whichever backup'),
-    edits: [{ file: writer, find: ' + behindSeconds * secondRevisions;', replace: ';' }],
+    edits: [{ file: 'kv/revision-gaps.ts', find: ' + behindSeconds * revisionStep;', replace: ';' }],
   },
   {
     id: 'BR2',

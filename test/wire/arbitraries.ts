@@ -512,6 +512,10 @@ const operation: fc.Arbitrary<ClientOperation> = fc.oneof(
   fc.record({ kind: fc.constant('deleteRange' as const), start, end }),
   fc.record({ kind: fc.constant('closeSession' as const) }),
   fc.record({ kind: fc.constant('compact' as const), revision: positive }),
+  fc.record({
+    kind: fc.constant('raiseRevision' as const),
+    revision: fc.constantFrom(1, 2 ** 32, kvLimits.raisedRevisionMax),
+  }),
   fc.record({ kind: fc.constant('put' as const), key, value: bytes, leaseId: positive }),
   fc.record({
     kind: fc.constant('grantLease' as const),

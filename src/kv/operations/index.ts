@@ -6,6 +6,7 @@ import type { ClientOperation, LeaderCommand } from '../commands.js';
 import { expireTables } from './cluster/expire-tables.js';
 import { compact, compactHistory } from './cluster/compact.js';
 import { raiseFormat } from './cluster/raise-format.js';
+import { raiseRevision } from './cluster/raise-revision.js';
 import { deleteKey } from './keys/delete.js';
 import { deleteRange } from './keys/delete-range.js';
 import { put } from './keys/put.js';
@@ -27,6 +28,7 @@ const operations = {
   closeSession,
   transaction,
   compact,
+  raiseRevision,
   grantLease,
   keepLeases,
   revokeLease,

@@ -25,6 +25,7 @@ import {
   type Version,
 } from '../records/schema.js';
 import { decodeVersion, encodeVersion, newestOf } from '../records/version-record.js';
+import { lossMarginMin, marginAfterLoss, mayEndGap, revisionStep } from '../revision-gaps.js';
 import { pushHead, type KeyChange } from '../snapshot/writer.js';
 import { ContentHash, hashDeletion, hashHex, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation } from '../store.js';
@@ -34,9 +35,9 @@ import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
 /** What revisions rise by at least: no cluster has written so much since its last backup. */
-export const revisionsRaisedByMin = 2 ** 32;
+export const revisionsRaisedByMin = lossMarginMin;
 /** They rise by a multiple of this, which is more than a cluster writes in a second. */
-export const secondRevisions = 2 ** 20;
+export const secondRevisions = revisionStep;
 /** Longer than a session lives, and than one may be opened ahead of its time. */
 const passedMs = kvLimits.sessionLifeMs + kvLimits.sessionAheadMsMax + 1;
 
@@ -48,17 +49,6 @@ export interface RestoredState {
   readonly revision: Revision;
   readonly formatLevel: number;
   readonly clusterTimeMs: number;
-}
-
-/**
- * Whoever has restored the wrong backup restores another one, which knows nothing of the cluster in between.
- * Only the clock does: so revisions go on above those that a cluster would have which had always written as
- * fast as can be. A clock beyond the year 2106 counts as that, and leaves half of all revisions.
- */
-function raiseOf(revision: Revision, wallTimeMs: number): number {
-  const seconds = Math.min(Math.floor(wallTimeMs / 1_000), 2 ** 32);
-  const behindSeconds = Math.max(0, seconds - Math.floor(revision / secondRevisions));
-  return revisionsRaisedByMin + behindSeconds * secondRevisions;
 }
 
 interface SavedChange extends KeyChange {
@@ -107,7 +97,7 @@ export class SavedWriter {
     checkKnownLevel(saved.formatLevel, software, 'the backup is of');
     this.store = store;
     this.saved = saved;
-    this.raisedBy = raiseOf(saved.revision, wallTimeMs);
+    this.raisedBy = marginAfterLoss(saved.revision, wallTimeMs);
     // Below it a state knows of no compaction, and there is one now.
     this.formatLevel = Math.max(saved.formatLevel, software.commandLevels.compact);
     this.compactedRevision = saved.compactedRevision + this.raisedBy;
@@ -318,7 +308,8 @@ export class SavedWriter {
   private endVersions(): void {
     const { saved, savedContent, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
     const found = hashHex(savedContent.high, savedContent.low);
-    const isThere = lastRevision === saved.revision || saved.revision <= saved.compactedRevision;
+    const isRaised = mayEndGap(saved.revision);
+    const isThere = lastRevision === saved.revision || saved.revision <= saved.compactedRevision || isRaised;
     if (!isThere || found !== saved.contentHash) {
       const facts = `it says that its keys have the hash ${saved.contentHash}, and they have ${found}`;
       throw notWhole(isThere ? facts : `it ends with revision ${lastRevision}, not with ${saved.revision}`);

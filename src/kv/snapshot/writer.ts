@@ -32,6 +32,7 @@ import {
   type StagingRecord,
   type Version,
 } from '../records/schema.js';
+import { mayEndGap } from '../revision-gaps.js';
 import { ContentHash, hashHex } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { kindOf, orderedKinds, type TableKinds } from '../tables/index.js';
@@ -168,7 +169,8 @@ export class SnapshotWriter {
       found = hashHex(this.tables.high, this.tables.low);
     }
     const { revision } = this.through;
-    const isWhole = applied.revision === revision || this.isRemovedThrough(applied.revision);
+    const isRaised = applied.revision > revision && mayEndGap(applied.revision);
+    const isWhole = applied.revision === revision || this.isRemovedThrough(applied.revision) || isRaised;
     if (!isWhole || expected !== found) {
       const facts =
         `the snapshot of index ${applied.appliedIndex} has revision ${applied.revision} and ${what} ` +
@@ -315,13 +317,14 @@ function versionAfter(
   return version;
 }
 
-/** Whether nothing is missing between the two but what may have been removed. */
+/** Whether nothing is missing between the two but what may have been removed, or skipped by a raise. */
 function isNext(place: HistoryPlace, here: HistoryPlace, removedThrough: Revision): boolean {
   const isSameRevision = here.revision === place.revision && place.revision !== 0;
   if (isSameRevision) {
     return here.sub === place.sub + 1 || (here.sub > place.sub && here.revision <= removedThrough);
   }
   if (here.revision <= place.revision) return false;
+  if (here.sub === 0 && mayEndGap(here.revision - 1)) return true;
   // The revisions in between, and the records before this one of its own.
   const isWholeBefore = here.revision === place.revision + 1 || here.revision - 1 <= removedThrough;
   return isWholeBefore && (here.sub === 0 || here.revision <= removedThrough);

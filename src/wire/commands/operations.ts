@@ -3,7 +3,8 @@
 // the programmer of a client: it is `TOO_LARGE` or `INVALID_ARGUMENT` where other bytes would be
 // `PROTOCOL`.
 
-import type { ClientOperation } from '../../kv/commands.js';
+import { KvorumError } from '../../base/errors.js';
+import { kvLimits, type ClientOperation } from '../../kv/commands.js';
 import { keyCodecs } from './keys.js';
 import { leaseCodecs } from './leases.js';
 import { checkRoom, checkUint, malformed, readUint, uintBytes, writeUint, type Codec } from './layout.js';
@@ -37,5 +38,29 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     },
     read: (bytes, at) => ({ kind: 'compact', revision: readUint(bytes, at) }),
   },
+  // u64 revision
+  raiseRevision: {
+    number: 14,
+    flags: () => 0,
+    size: () => uintBytes,
+    write: (into, at, { revision }) => writeUint(into, at, revision),
+    check: (bytes, at, end, flags) => {
+      if (flags !== 0) malformed(`a raiseRevision has no flags ${flags}`);
+      checkRoom(at, uintBytes, end);
+      checkUint(bytes, at, 'revision', 1);
+      checkRaisedRevision(readUint(bytes, at));
+      return at + uintBytes;
+    },
+    read: (bytes, at) => ({ kind: 'raiseRevision', revision: readUint(bytes, at) }),
+  },
   ...leaseCodecs,
 };
+
+/** Throws `INVALID_ARGUMENT` for a raise that would leave too few revisions for later writes. */
+export function checkRaisedRevision(revision: number): void {
+  if (revision <= kvLimits.raisedRevisionMax) return;
+  throw new KvorumError(
+    'INVALID_ARGUMENT',
+    `cannot raise the revision to ${revision}: the limit is ${kvLimits.raisedRevisionMax}`,
+  );
+}

@@ -1,0 +1,21 @@
+// Moves the store's revision forward without writing a key, so that later revisions, stamps and fencing tokens
+// exceed those of another cluster. History stays readable: a skipped revision shows the state before the raise.
+
+import type { RaiseRevisionOperation } from '../../commands.js';
+import { roundUpToStep } from '../../revision-gaps.js';
+import type { OperationRule } from '../rule.js';
+
+export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
+  growsStore: () => false,
+  endsSession: false,
+  keepsOutcome: true,
+
+  touches() {
+    // No key is read or written.
+  },
+
+  apply({ change }, _run, { revision }) {
+    if (revision > change.revision) change.skipTo(roundUpToStep(revision));
+    return change.result('OK', 0);
+  },
+};
