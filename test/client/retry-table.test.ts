@@ -57,6 +57,14 @@ function verdictOf(
 }
 
 const outcomes: readonly Outcome[] = ['none', 'unknown'];
+const finalForAllCopies = [
+  'TOO_LARGE',
+  'INVALID_ARGUMENT',
+  'FUTURE_REVISION',
+  'GUARD_FAILED',
+  'LEASE_NOT_FOUND',
+  'LEASE_LIMIT',
+];
 const followed = ['NOT_LEADER', 'UNAVAILABLE', 'OVERLOADED'];
 const final = [
   ...[
@@ -86,8 +94,13 @@ describe.each([false, true])('a write, sent before: %s,', (sentBefore) => {
       expect(run(code, 'unknown', false)).toBe(`${ended} unknown`);
     });
 
-    test.each(final)('ends at once with %s', (code) => {
+    test.each(final.filter((code) => !finalForAllCopies.includes(code)))('ends at once with %s', (code) => {
       expect(run(code, 'none', true)).toBe(`${code} ${sentBefore ? 'unknown' : 'none'}`);
+      expect(run(code, 'unknown', true)).toBe(`${code} unknown`);
+    });
+
+    test.each(finalForAllCopies)('ends at once with %s, which holds for every copy', (code) => {
+      expect(run(code, 'none', true)).toBe(`${code} none`);
       expect(run(code, 'unknown', true)).toBe(`${code} unknown`);
     });
 

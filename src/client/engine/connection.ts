@@ -35,6 +35,8 @@ export interface ConnectionEvents {
   onReady(connection: Connection): void;
   onLeaderNotice(connection: Connection, notice: LeaderNotice): void;
   onAnswer(connection: Connection, request: SentRequest, answer: EngineResult | ErrorAnswer): void;
+  /** A response to a request that was given up or sent to another node. */
+  onLateAnswer(answer: EngineResult | ErrorAnswer): void;
   /** These were not sent: nothing of them has left. */
   onUnsent(requests: readonly SentRequest[]): void;
   /** The connection is gone, or a dial failed. These were sent and not answered. */
@@ -380,7 +382,10 @@ export class Connection implements LinkOwner, RequestCarrier {
   private answered(frame: EngineResult | ErrorAnswer, nowMs: number): void {
     const request = this.outstanding.get(frame.requestId);
     // Not waited for any more: given up, or taken to another node.
-    if (request === undefined) return;
+    if (request === undefined) {
+      this.events.onLateAnswer(frame);
+      return;
+    }
     if (frame.kind !== 'error' && frame.kind !== request.rule.answer) {
       throw new KvorumError('PROTOCOL', `the node answered a ${request.request.kind} with ${frame.kind}`);
     }

@@ -8,6 +8,7 @@ import { assertNever, defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ErrorAnswer, LeaderNotice, ServerHello } from '../../wire/clients/answers.js';
+import { AbandonedOpening } from './abandoned-opening.js';
 import type { Connection, ConnectionEvents } from './connection.js';
 import { Connections, type Addresses } from './connections.js';
 import { EngineContext } from './context.js';
@@ -35,7 +36,8 @@ import {
   type StreamRequest,
 } from './streams.js';
 import { Alarm, TimerQueue } from './timer-queue.js';
-import { errorOf, judge, losesSession } from './verdict.js';
+import { transactionTooLarge } from './transaction-limits.js';
+import { errorOf, judge, losesSession, wasExecuted } from './verdict.js';
 
 export interface EngineOptions extends Addresses {
   readonly limits?: Partial<ClientLimits>;
@@ -49,6 +51,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private readonly context: EngineContext;
   private readonly connections: Connections;
   private readonly sessions: Sessions;
+  private readonly abandonedOpening: AbandonedOpening;
   private readonly queues = new RequestQueues();
   private readonly pool = new RequestPool(this);
   private readonly seen = new SeenRevision();
@@ -73,6 +76,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const { limits, links } = this.context;
     this.deadlines = new TimerQueue(env.clock, env.timers);
     this.sessions = new Sessions(env.entropy, limits.sessionIdleMs);
+    this.abandonedOpening = new AbandonedOpening(this.context, (session, isOpen) => {
+      this.sessions.openingEnded(session, isOpen);
+      this.dispatcher.schedule();
+    });
     this.connections = new Connections(this.context, options, this, (leader) => this.onLeaderChange(leader));
     this.dispatcher = new Dispatcher(
       this.context,
@@ -161,6 +168,34 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.pauses.add(end);
     if (this.closedError() === undefined) alarm.set(this.nowMs() + this.context.between(msMin, msMax));
     else this.context.env.timers.defer(end);
+  }
+
+  /**
+   * Calls back at `atMs`, or with `isClosed` when the engine is closed before that. Returns a function that
+   * cancels it.
+   */
+  deadline(atMs: number, done: (isClosed: boolean) => void): () => void {
+    let isPending = true;
+    const cancel = (): void => {
+      isPending = false;
+      alarm.clear();
+      this.pauses.delete(end);
+    };
+    const end = (): void => {
+      if (!isPending) return;
+      cancel();
+      done(this.closedError() !== undefined);
+    };
+    const alarm = this.alarm(end);
+    this.pauses.add(end);
+    if (this.closedError() === undefined) alarm.set(atMs);
+    else this.context.env.timers.defer(end);
+    return cancel;
+  }
+
+  /** Calls back in a later event-loop tick, after all promise callbacks that are ready have run. */
+  defer(callback: () => void): void {
+    this.context.env.timers.defer(callback);
   }
 
   /** A watch has told the client of this revision. */
@@ -273,6 +308,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private refusal(request: PendingRequest): KvorumError | undefined {
     const closed = this.closedError();
     if (closed !== undefined) return closed;
+    const tooLarge = tooLargeError(request.request);
+    if (tooLarge !== undefined) return tooLarge;
     const { requestsMax, requestBytesMax } = this.context.limits;
     if (this.deadlines.size >= requestsMax) {
       const message = `${requestsMax} requests of this client wait already, its limit; wait for some of them`;
@@ -393,6 +430,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       request.lost({ code: 'UNAVAILABLE', message: `${connection.address}: ${message}` });
       this.queues.add(request);
     }
+    this.abandonedOpening.lost(connection);
     this.connections.lost(connection);
     if (connection.lastError?.code === 'DENIED') this.denied();
     this.dispatcher.schedule();
@@ -420,10 +458,15 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.pool.giveBack(request);
   }
 
+  onLateAnswer(answer: EngineResult | ErrorAnswer): void {
+    this.abandonedOpening.responded(answer.requestId, answer.kind !== 'error' || wasExecuted(answer));
+  }
+
   /** A new leader: what the old one has may never be answered there, and what was refused need not wait. */
   private onLeaderChange(leader: Connection | undefined): void {
     this.tell({ name: 'leader', event: leader === undefined ? undefined : nodeOf(leader) });
     if (leader === undefined) return;
+    this.abandonedOpening.leaderChanged(leader);
     const former = this.lastLeader;
     this.lastLeader = leader;
     for (const connection of this.connections.all) {
@@ -484,9 +527,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         this.delay(request);
         return;
       case 'fail': {
-        const judged = code === 'TOO_LARGE' && answer.outcome === 'none';
         const error = errorOf(code, answer.message, request.outcomeOf(code));
-        this.complete(request, judged ? 'judged' : 'dropped', error);
+        this.complete(request, wasExecuted(answer) ? 'judged' : 'dropped', error);
         return;
       }
       default:
@@ -529,9 +571,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (request.state === 'sent') {
       // The first write of a session is not cancelled even when its caller is gone: what follows needs the
       // session.
-      const opens = request.session?.state === 'opening';
-      request.connection.forget(request, opens);
+      const { session, connection, requestId } = request;
+      const opens = session?.state === 'opening';
+      connection.forget(request, opens);
       if (request.isWrite && request.hasLeft) end = 'leftOnTheWay';
+      if (opens && request.hasLeft) this.abandonedOpening.await({ session, connection, requestId });
       this.dispatcher.schedule();
     }
     this.complete(request, end, error);
@@ -547,6 +591,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (!this.queues.isEmpty) this.dispatcher.schedule();
     request.done(result);
   }
+}
+
+function tooLargeError(request: EngineRequest): KvorumError | undefined {
+  if (request.kind === 'transaction') return transactionTooLarge(request.operation, request.guard);
+  return request.kind === 'readTransaction' ? transactionTooLarge(request.operation) : undefined;
 }
 
 /** The node at the other end of a connection that is ready. */

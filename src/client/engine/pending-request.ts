@@ -24,7 +24,7 @@ import {
 } from './requests.js';
 import type { Session } from './session.js';
 import { Alarm, type Timed, type TimerQueue } from './timer-queue.js';
-import { losesSession } from './verdict.js';
+import { losesSession, rejectsEveryCopy } from './verdict.js';
 
 /** What went wrong with the last try. */
 export interface Cause {
@@ -349,7 +349,8 @@ class RequestRecord implements RequestFacts {
   refused(connection: RequestCarrier, answer: ErrorAnswer): void {
     this.expectOnTheWay('refused');
     this.isRefused = true;
-    if (this.rule.takesEffect && isDead(answer)) this.copiesOpen--;
+    if (this.isWrite && rejectsEveryCopy(answer)) this.copiesOpen = 0;
+    else if (this.rule.takesEffect && isDead(answer)) this.copiesOpen--;
     this.cause = { code: answer.code, message: `${connection.address}: ${answer.message}` };
     this.avoid = connection;
     this.refusals++;

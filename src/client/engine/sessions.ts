@@ -99,9 +99,7 @@ export class Sessions {
         if (session.state === 'opening') session.state = 'open';
         break;
       case 'leftOnTheWay':
-        // Sequence 1 may still be on its way, and then what follows on the same connection finds the session
-        // open. If not, an unknown session never executes anything, says so, and the writes go to a new one.
-        if (session.state === 'opening') session.state = 'open';
+        // A session that is opening stays so until `openingEnded`.
         break;
       case 'dropped':
         if (session.state === 'opening') this.kill(session);
@@ -110,6 +108,13 @@ export class Sessions {
         assertNever(how);
     }
     this.settle(session, request.sequence);
+  }
+
+  /** The abandoned first write of a session was executed, or is not waited for any longer. */
+  openingEnded(session: Session, isOpen: boolean): void {
+    if (session.state !== 'opening') return;
+    if (isOpen) session.state = 'open';
+    else this.kill(session);
   }
 
   /** The session to close when the client is closed: the current one, if the cluster may know it. */

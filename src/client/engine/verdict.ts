@@ -62,6 +62,36 @@ export function losesSession({ code, outcome }: Pick<ErrorAnswer, 'code' | 'outc
   return code === 'SESSION_EXPIRED' || (code === 'DENIED' && outcome === 'unknown');
 }
 
+/** Errors that only the state machine produces, and that it stores in the session as the write's result. */
+const storedResults: readonly string[] = [
+  'GUARD_FAILED',
+  'LEASE_NOT_FOUND',
+  'LEASE_LIMIT',
+  'FUTURE_REVISION',
+];
+/** The same, or rejections of the command's bytes, which every node repeats for every copy. */
+const finalRejections: readonly string[] = ['TOO_LARGE', 'INVALID_ARGUMENT'];
+
+/**
+ * Whether this error proves that no copy of a write, earlier or later, takes effect. All copies share one
+ * stamp and the state machine executes a stamp once: had an earlier copy succeeded, this response would repeat
+ * that success, and a copy that arrives later gets this error again.
+ *
+ * Errors that depend on the node or the moment (NO_SPACE, SESSION_LIMIT, UNSUPPORTED) prove nothing about
+ * other copies. Neither does DENIED, which may be about the session and then hides the stored result.
+ */
+export function rejectsEveryCopy({ code, outcome }: Pick<ErrorAnswer, 'code' | 'outcome'>): boolean {
+  return outcome === 'none' && (storedResults.includes(code) || finalRejections.includes(code));
+}
+
+/**
+ * Whether the state machine ran the write that failed with this error, so that its session is open. TOO_LARGE
+ * counts because the client has already checked the limits that a node checks before proposing.
+ */
+export function wasExecuted({ code, outcome }: Pick<ErrorAnswer, 'code' | 'outcome'>): boolean {
+  return outcome === 'none' && (storedResults.includes(code) || code === 'TOO_LARGE');
+}
+
 /**
  * `mayHaveEffect`: some copy of the write, after this answer. A code that this version does not know is for
  * the caller.

@@ -129,7 +129,7 @@ export interface CommandParts extends Pick<ClientCommand, 'session' | 'operation
 }
 
 /** How many bytes `writeClientCommand` writes. */
-export function clientCommandBytes({ operation, guard }: CommandParts): number {
+export function clientCommandBytes({ operation, guard }: Omit<CommandParts, 'session'>): number {
   return operationOffset(guard) + operationHeaderBytes + codecOf(operation.kind).size(operation);
 }
 

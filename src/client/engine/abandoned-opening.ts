@@ -1,0 +1,58 @@
+// The first write of a session, after its caller has given up. Only its response shows whether the cluster
+// opened the session, so later writes wait for it: sent in a session that was never opened and then retried,
+// they would fail with SESSION_EXPIRED and an unknown outcome. The write itself is never sent again.
+
+import type { Connection } from './connection.js';
+import type { EngineContext } from './context.js';
+import type { Session } from './session.js';
+import { Alarm } from './timer-queue.js';
+
+/** A node accepts 16 new sessions a minute on one connection. At this pace a client stays below that. */
+const waitMsMax = 4_000;
+
+interface Awaited {
+  readonly session: Session;
+  readonly requestId: number;
+  readonly connection: Pick<Connection, 'address'>;
+}
+
+export class AbandonedOpening {
+  private readonly context: EngineContext;
+  private readonly decide: (session: Session, isOpen: boolean) => void;
+  private readonly alarm: Alarm;
+  private awaited: Awaited | undefined;
+
+  /** `decide` is called once for each session that was passed to `await`. */
+  constructor(context: EngineContext, decide: (session: Session, isOpen: boolean) => void) {
+    this.context = context;
+    this.decide = decide;
+    this.alarm = new Alarm(context.alarms, () => this.end(false));
+  }
+
+  await(awaited: Awaited): void {
+    this.end(false);
+    this.awaited = awaited;
+    this.alarm.set(this.context.env.clock.nowMs() + waitMsMax);
+  }
+
+  /** A response arrived for which no caller waits. `isExecuted`: the state machine ran the command. */
+  responded(requestId: number, isExecuted: boolean): void {
+    if (this.awaited?.requestId === requestId) this.end(isExecuted);
+  }
+
+  lost(connection: Connection): void {
+    if (this.awaited?.connection === connection) this.end(false);
+  }
+
+  leaderChanged(leader: Connection): void {
+    if (this.awaited?.connection !== leader) this.end(false);
+  }
+
+  private end(isOpen: boolean): void {
+    const { awaited } = this;
+    if (awaited === undefined) return;
+    this.awaited = undefined;
+    this.alarm.clear();
+    this.decide(awaited.session, isOpen);
+  }
+}

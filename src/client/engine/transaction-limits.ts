@@ -1,0 +1,61 @@
+// The limits of a transaction that do not depend on the stored data, checked before it is sent. A node closes
+// the connection on a command that is too large, which would fail every other request on it.
+
+import { KvorumError } from '../../base/errors.js';
+import { kvLimits, type Guard, type TransactionOperation } from '../../kv/commands.js';
+import { clientCommandBytes } from '../../wire/commands/command-codec.js';
+import { commandBytesMax } from '../../wire/limits.js';
+
+/** Totals over both branches and all nested transactions. */
+interface TransactionCounts {
+  operations: number;
+  ranges: number;
+  transactions: number;
+  depth: number;
+}
+
+/** TOO_LARGE naming the first limit that the transaction exceeds, or `undefined`. */
+export function transactionTooLarge(operation: TransactionOperation, guard?: Guard): KvorumError | undefined {
+  const { operations, ranges, transactions, depth } = countsOf(operation);
+  return (
+    overLimit('compares and steps', operations, kvLimits.transactionOperationsMax) ??
+    overLimit('ranges', ranges, kvLimits.transactionRangesMax) ??
+    overLimit('transactions', transactions, kvLimits.transactionsMax) ??
+    depthTooLarge(depth) ??
+    bytesTooLarge(clientCommandBytes({ operation, guard }))
+  );
+}
+
+export function depthTooLarge(depth: number): KvorumError | undefined {
+  return overLimit('transactions within each other', depth, kvLimits.transactionDepthMax);
+}
+
+function countsOf(
+  { compare, success, failure }: TransactionOperation,
+  depth = 1,
+  counts: TransactionCounts = { operations: 0, ranges: 0, transactions: 0, depth: 0 },
+): TransactionCounts {
+  counts.transactions++;
+  counts.depth = Math.max(counts.depth, depth);
+  counts.operations += compare.length + success.length + failure.length;
+  for (const { of } of compare) if (typeof of !== 'string') counts.ranges++;
+  for (const steps of [success, failure]) {
+    for (const step of steps) {
+      if (step.kind === 'range' || step.kind === 'deleteRange') counts.ranges++;
+      else if (step.kind === 'transaction') countsOf(step, depth + 1, counts);
+    }
+  }
+  return counts;
+}
+
+function overLimit(what: string, count: number, max: number): KvorumError | undefined {
+  if (count <= max) return undefined;
+  const message = `the transaction has ${count} ${what}, over the limit of ${max}; do it in parts`;
+  return new KvorumError('TOO_LARGE', message, { details: { count, max } });
+}
+
+function bytesTooLarge(bytes: number): KvorumError | undefined {
+  if (bytes <= commandBytesMax) return undefined;
+  const message = `the transaction has ${bytes} bytes, over the limit of ${commandBytesMax} (2 MiB, and 1 KiB for overhead); do it in parts`;
+  return new KvorumError('TOO_LARGE', message, { details: { bytes, bytesMax: commandBytesMax } });
+}
