@@ -18,6 +18,7 @@ import { KvorumClient } from './client.js';
 import { ClientEngine } from './engine/engine.js';
 import type { ClientEnv, ClientNetwork } from './engine/env.js';
 import { defaultCallTimeoutMs, resolveLimits } from './engine/limits.js';
+import { withEnvironment } from './environment.js';
 import { IdleExitEngine } from './idle-exit.js';
 import type { EngineDone, EngineGet } from './engine/requests.js';
 import { platform } from './links/platform.js';
@@ -40,9 +41,16 @@ const leaderProbe: EngineGet = {
  * at once with `lazy`. Rejects with INVALID_ARGUMENT, with CONFIG for certificates and keys that cannot be
  * used, with DENIED when nodes let this client in no more, with ABORTED, or with UNAVAILABLE, saying what
  * became of each address: after `timeoutMs`, or as soon as it has refused the certificates of all endpoints.
+ *
+ * Without `endpoints` it reads KVORUM_ENDPOINTS, and without `tls` then also KVORUM_CA, KVORUM_CERT,
+ * KVORUM_CERT_KEY and KVORUM_KEY_PASSPHRASE. An empty variable counts as unset.
+ *
+ * @example
+ * await using kv = await connect({ endpoints: ['127.0.0.1:7401'] });
+ * await using fromEnvironment = await connect();
  */
-export async function connect(options: ConnectOptions): Promise<KvorumClient> {
-  const given = check.optionsOf(options, 'connect');
+export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
+  const given = withEnvironment(check.optionsOf(options, 'connect'), process.env);
   const { endpoints, isSecure } = check.endpointsOf(given.endpoints, given.tls !== undefined);
   const timeoutMs = check.timeoutOf(given.timeoutMs, defaultCallTimeoutMs);
   const limits = resolveLimits(check.limitsOf(given.limits));

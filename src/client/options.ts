@@ -61,8 +61,9 @@ export interface ConnectOptions {
    * Addresses of 1 .. 32 nodes with a port of 1 .. 65535: `host:port`, `wss://host:port` or `ws://host:port`.
    * The other members are found through them. One client dials all nodes in the same way: with TLS when `tls`
    * is given or an address begins with `wss://`, otherwise without. `ws://` next to either is refused.
+   * Default: the comma-separated list in KVORUM_ENDPOINTS, with `tls` from the TLS variables unless it is given.
    */
-  readonly endpoints: readonly string[];
+  readonly endpoints?: readonly string[] | undefined;
   /**
    * Connect with TLS 1.2 or newer. A function is asked for the options at the start, and again before later
    * connections, so that certificates are renewed while the client runs; one that gives paths has the files

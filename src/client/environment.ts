@@ -1,0 +1,29 @@
+// The connection options that `connect` takes from environment variables when it is given no endpoints. They
+// are the variables of the command line. An empty variable counts as unset.
+
+import * as check from './arguments.js';
+import type { ConnectOptions } from './options.js';
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** `options` as they are if they have endpoints. Otherwise a `tls` that is given wins over the variables. */
+export function withEnvironment(options: ConnectOptions, environment: Environment): ConnectOptions {
+  if (options.endpoints !== undefined) return options;
+  const read = (name: string): string | undefined => {
+    // An env file that was written on Windows leaves a carriage return.
+    const value = environment[name]?.replace(/\r+$/, '');
+    return value === '' ? undefined : value;
+  };
+  const listed = (read('KVORUM_ENDPOINTS') ?? '').split(',').map((part) => part.trim());
+  const endpoints = listed.filter((part) => part !== '');
+  if (endpoints.length === 0) {
+    throw check.invalid(
+      'connect has no endpoints: pass the option endpoints, or set KVORUM_ENDPOINTS to host:port,host:port',
+    );
+  }
+  const [ca, cert, key] = [read('KVORUM_CA'), read('KVORUM_CERT'), read('KVORUM_CERT_KEY')];
+  if (options.tls !== undefined || (ca ?? cert ?? key) === undefined) return { ...options, endpoints };
+  const passphrase = read('KVORUM_KEY_PASSPHRASE');
+  // A function, so that renewed files are read again.
+  return { ...options, endpoints, tls: () => ({ ca, cert, key, passphrase }) };
+}
