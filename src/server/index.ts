@@ -1,6 +1,7 @@
 // Entry point `kvorum/server`: a node inside your own process.
 
 export { loadClusterFile, parseClusterConfig, type ClusterConfig } from './config/cluster-file.js';
+export type { ClusterOptions, NodeOptions } from './config/cluster-options.js';
 export { defaultNodeConfig, type NodeConfig } from './config/node-config.js';
 export { startServer, type RunningServer, type ServerOptions } from './server.js';
 export type { LogLevel } from './operate/logger.js';

@@ -10,12 +10,14 @@ import { makePrivateFolder } from '../storage/folder/modes.js';
 import { LevelStores } from '../storage/level/stores.js';
 import { Descriptors, spareDescriptors } from '../storage/disk/descriptors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
+import { withSyncNotes } from '../storage/disk/sync-notes.js';
 import type { TransportLimits } from '../transport/limits.js';
 import type { Member } from '../wire/clients/answers.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { addressFault } from './config/address.js';
 import type { ClusterConfig } from './config/cluster-file.js';
+import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Entrance, loadTls, type EntranceOptions, type LoadedTls } from './entrance.js';
@@ -37,8 +39,11 @@ import { packageVersion } from './version.js';
 export interface ServerOptions {
   /** Which of the cluster's members this node is. */
   readonly nodeId: string;
-  /** All members and the settings of this node, as `loadClusterFile` or `parseClusterConfig` gives them. */
-  readonly cluster: ClusterConfig;
+  /**
+   * All members and the settings of this node: the result of `loadClusterFile` or `parseClusterConfig`, or
+   * `{ members, node }` built by hand.
+   */
+  readonly cluster: ClusterOptions;
   /** This node's own folder, made where it is missing. One process at a time uses it. */
   readonly dataDirectory: string;
   /** Where the node binds, host:port. Default: what the cluster file says, else the member's address. */
@@ -64,6 +69,13 @@ export interface ServerOptions {
   readonly logLevel?: LogLevel;
   /** What stands between the node and its disk; the disk itself when absent. Not under the store. */
   readonly wrapDisk?: (disk: Disk) => Disk;
+  /** Only for `kvorum chaos`: the directory where the node records how far each file is synced. */
+  readonly chaosFolder?: string;
+}
+
+/** The options after the defaults of `cluster` are filled in. */
+interface ResolvedOptions extends ServerOptions {
+  readonly cluster: ClusterConfig;
 }
 
 export interface RunningServer {
@@ -92,7 +104,7 @@ export interface RunningServer {
    * start, which an event says. Never throws: a file that cannot be taken changes nothing, which an event
    * says too. Certificates are read again as well.
    */
-  reload(read: () => ClusterConfig): void;
+  reload(read: () => ClusterOptions): void;
 }
 
 /** When it is said that the end of a node waits for its disk. */
@@ -103,7 +115,8 @@ const slowDiskMs = 5_000;
  * Rejects with `CONFIG` (unknown node id, port in use, too few descriptors), `IDENTITY` (the folder is in
  * use) or `DISK` (it cannot be made or locked). What is in the folder is read after that: see `stopped`.
  */
-export async function startServer(options: ServerOptions): Promise<RunningServer> {
+export async function startServer(given: ServerOptions): Promise<RunningServer> {
+  const options: ResolvedOptions = { ...given, cluster: completeCluster(given.cluster) };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
@@ -146,13 +159,13 @@ interface Place {
 }
 
 async function startInFolder(
-  options: ServerOptions,
+  options: ResolvedOptions,
   { address, reached, tls }: Place,
   plan: DescriptorPlan,
   log: NodeLog,
 ): Promise<RunningServer> {
   const { listen } = reached;
-  const { nodeId, dataDirectory, wrapDisk = (own) => own } = options;
+  const { nodeId, dataDirectory } = options;
   const { members, node: config } = options.cluster;
   const events = new EventCounts();
   const report = countedReport(events, log);
@@ -171,7 +184,7 @@ async function startInFolder(
       clock: systemClock,
       timers: systemTimers,
       entropy: systemEntropy,
-      disk: wrapDisk(folder.disk),
+      disk: wrappedDisk(folder.disk, options),
       network,
       report: log.report,
     },
@@ -214,6 +227,10 @@ async function startInFolder(
       if (cluster?.tls?.clients === 'required') leases.foretell();
     },
   };
+}
+
+function wrappedDisk(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: ServerOptions): Disk {
+  return wrapDisk(chaosFolder === undefined ? disk : withSyncNotes(disk, chaosFolder));
 }
 
 /** Of what is around a node, which counts its own. */
@@ -366,7 +383,7 @@ function findMember({ nodeId, cluster }: ServerOptions): Member {
   throw new KvorumError('CONFIG', `node ${nodeId} is not in the cluster file, which lists ${known}`);
 }
 
-function listenOf({ listen, nodeId, cluster }: ServerOptions, address: string): string {
+function listenOf({ listen, nodeId, cluster }: ResolvedOptions, address: string): string {
   const fault = listen === undefined ? undefined : addressFault(listen);
   if (fault !== undefined) throw new KvorumError('CONFIG', `listen ${fault}, not ${JSON.stringify(listen)}`);
   return listen ?? cluster.listenOf.get(nodeId) ?? address;
@@ -374,13 +391,13 @@ function listenOf({ listen, nodeId, cluster }: ServerOptions, address: string): 
 
 /** Returns what was read; `undefined`: it cannot be taken. */
 function reload(
-  started: ServerOptions,
+  started: ResolvedOptions,
   node: ServerNode,
-  read: () => ClusterConfig,
+  read: () => ClusterOptions,
   report: Report<NodeEvent>,
 ): ClusterConfig | undefined {
   try {
-    const cluster = read();
+    const cluster = completeCluster(read());
     node.moveMembers(cluster.members);
     const settings = changedSettings(started.cluster.node, cluster.node);
     const own = findMember({ ...started, cluster });

@@ -116,7 +116,11 @@ describe('cluster file', () => {
     ['a lease that is neither on nor off', { members, leaderLease: 1 }, /leaderLease must be a boolean/],
     ['an unknown field', { members, colour: 1 }, /colour/],
     ['an unknown number', { members, raft: { heartBeat: 1 } }, /raft.*heartBeat/],
-    ['a number out of bounds', { members, raft: { heartbeatIntervalMs: 400 } }, /raft\.heartbeatIntervalMs/],
+    [
+      'a number out of bounds',
+      { members, raft: { heartbeatIntervalMs: 400, electionTimeoutMsMin: 1_000 } },
+      /raft\.heartbeatIntervalMs/,
+    ],
     [
       'entries that no peer takes',
       { members, raft: { appendEntriesMax: 10_001 } },

@@ -174,6 +174,7 @@ describe('the figures for alarms', () => {
       'kvorum_log_lines_lost_total 17',
       'kvorum_build_info{version="1.2.3"} 1',
       'kvorum_connections{kind="client"} 3',
+      'kvorum_clients 3',
       'kvorum_queued_bytes{queue="answers"} 20',
       'kvorum_log_sync_duration_seconds_bucket{le="0.00025"} 1',
       'kvorum_log_sync_duration_seconds_bucket{le="0.001"} 2',
@@ -226,7 +227,11 @@ describe('the text for Prometheus', () => {
       stateMachine: { sizeOf: () => 1 },
       syncTimes: new Durations(),
     }).text();
-    expect(complaintsAbout(text)).toEqual([]);
+    // prom-client names these three, and dashboards for Node rely on the names.
+    const misnamed = ['resources', 'handles', 'requests'];
+    expect(complaintsAbout(text)).toEqual(
+      misnamed.map((name) => `nodejs_active_${name}_total: _total of a gauge`),
+    );
     for (const name of Object.keys(metrics)) expect(text).toContain(`# TYPE ${name} `);
   });
 

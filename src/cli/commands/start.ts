@@ -4,7 +4,7 @@ import { Option, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
 import type { BackupFile } from '../../server/backup/file.js';
-import type { RunningServer, ServerOptions } from '../../server/server.js';
+import type { RunningServer } from '../../server/server.js';
 import { steadyHeapGrowth } from '../../server/space/heap-growth.js';
 import { openFilesOfProcess, whyNotLoadable } from '../../server/space/open-files.js';
 import { visible } from '../terminal/escapes.js';
@@ -146,7 +146,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       insecure: flags.insecure ?? false,
       // Not a flag: those can be read by everybody on the machine.
       passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
-      ...(flags.chaosFolder === undefined ? {} : { wrapDisk: await notedIn(flags.chaosFolder) }),
+      ...(flags.chaosFolder === undefined ? {} : { chaosFolder: flags.chaosFolder }),
     });
   } catch (error) {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;
@@ -166,12 +166,6 @@ async function runStart(flags: StartFlags): Promise<void> {
   if (fatal !== undefined) say(`kvorum ${name} stopped: ${fatal.message}`);
   // Nothing of a node that has ended may keep its process, whatever handle is still open.
   await endProcess(fatal === undefined ? exitCodes.ok : exitCodeOf(fatal));
-}
-
-/** The disk of a node under `kvorum chaos`, which keeps notes of it in `folder`. */
-async function notedIn(folder: string): Promise<NonNullable<ServerOptions['wrapDisk']>> {
-  const { withSyncNotes } = await import('../../chaos/faults/sync-notes.js');
-  return (disk) => withSyncNotes(disk, folder);
 }
 
 /**

@@ -6,6 +6,7 @@ import { dirname, resolve } from 'node:path';
 import { z } from 'zod';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { parseJsonStrictly } from '../../base/json.js';
 import type { Settings, ValuesOf } from '../../base/settings.js';
 import { decodeFileText } from '../../base/text.js';
 import { defaultFolder } from '../../certificates/folder.js';
@@ -22,6 +23,7 @@ import {
   type NodeConfig,
   type SettingGroup,
 } from './node-config.js';
+import { fitRaftTimeouts } from './raft-timeouts.js';
 import type { TlsConfig } from './tls.js';
 
 /** What a cluster file says. */
@@ -158,7 +160,7 @@ export function loadClusterFile(path: string, memoryBudgetBytes?: number): Clust
   }
   let json: unknown;
   try {
-    json = JSON.parse(text);
+    json = parseJsonStrictly(text);
   } catch (cause) {
     throw new KvorumError('CONFIG', `the cluster file ${path} is not JSON: ${(cause as Error).message}`, {
       cause,
@@ -224,7 +226,7 @@ function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: numb
   });
   const node: NodeConfig = {
     ...defaultNodeConfig,
-    raft: { ...defaultNodeConfig.raft, ...raft, entryCacheBytesMax },
+    raft: { ...defaultNodeConfig.raft, ...raft, ...fitRaftTimeouts(raft), entryCacheBytesMax },
     wal: walConfig,
     limits: { ...defaultNodeConfig.limits, ...limits },
     store: { ...defaultNodeConfig.store, ...store, cacheBytesMax, groupBytesMax },

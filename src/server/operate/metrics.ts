@@ -195,6 +195,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'kv',
     read: ({ node }) => node.stateMachine?.sizeOf('leases') ?? 0,
   },
+  kvorum_clients: {
+    type: 'gauge',
+    help: 'Open client connections.',
+    unit: '1',
+    from: 'server/front',
+    read: ({ node }) => node.gauges.connections.client,
+  },
   kvorum_connections: {
     type: 'gauge',
     help: 'Open connections, by kind: of clients, dialed to peers, accepted from peers.',
@@ -399,8 +406,6 @@ function labelled(values: Readonly<Record<string, number>>): Labelled[] {
   return Object.entries(values).map(([label, value]) => ({ label, value }));
 }
 
-/** By prom-client, of what is active in the process: they walk over all of it, and are named as counters. */
-const unwanted = /^nodejs_active_/;
 /** Whoever asks more often gets the same answer again: a figure is never worth more than that. */
 const freshMs: Millis = 1_000;
 
@@ -421,9 +426,6 @@ export class Metrics {
     this.options = options;
     this.contentType = this.registry.contentType;
     collectDefaultMetrics({ register: this.registry });
-    for (const { name } of this.registry.getMetricsAsArray()) {
-      if (unwanted.test(name)) this.registry.removeSingleMetric(name);
-    }
     const source = { ...options, lostLogLines: () => options.lostLogLines(), ages: this.ages };
     for (const [name, metric] of Object.entries(metrics)) register(this.registry, source, name, metric);
     this.noteAge();

@@ -1,0 +1,26 @@
+// A cluster configuration that a program builds by hand for `startServer`, and the defaults that complete it.
+
+import type { ClusterConfig } from './cluster-file.js';
+import { defaultNodeConfig, nodeSettings, type NodeConfig, type SettingGroup } from './node-config.js';
+import { fitChangedRaftTimeouts } from './raft-timeouts.js';
+
+/** The settings of a node. A group or a setting that is left out has its default. */
+export type NodeOptions = { readonly [Name in keyof NodeConfig]?: Partial<NodeConfig[Name]> };
+
+/** A `ClusterConfig` of which only `members` is required. */
+export interface ClusterOptions extends Omit<ClusterConfig, 'listenOf' | 'node'> {
+  /** The host:port that a member binds, by node id. Default: its address. */
+  readonly listenOf?: ClusterConfig['listenOf'];
+  /** Default: `defaultNodeConfig`. */
+  readonly node?: NodeOptions;
+}
+
+/** Fills in what is left out. A complete, valid configuration keeps all its values. */
+export function completeCluster({ listenOf = new Map(), node = {}, ...rest }: ClusterOptions): ClusterConfig {
+  const groups = (Object.keys(nodeSettings) as SettingGroup[]).map(
+    (group) => [group, { ...defaultNodeConfig[group], ...node[group] }] as const,
+  );
+  const merged = { ...defaultNodeConfig, ...node, ...Object.fromEntries(groups) } as NodeConfig;
+  const raft = { ...merged.raft, ...fitChangedRaftTimeouts(node.raft) };
+  return { ...rest, listenOf, node: { ...merged, raft } };
+}

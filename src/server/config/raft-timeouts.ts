@@ -1,0 +1,63 @@
+// Chooses the Raft timeouts that a configuration leaves out, so that they fit the ones it sets.
+
+import { raftSettings, type RaftConfig } from '../../raft/config.js';
+
+const names = ['heartbeatIntervalMs', 'electionTimeoutMsMin', 'electionTimeoutMsMax'] as const;
+
+export type RaftTimeouts = Pick<RaftConfig, (typeof names)[number]>;
+
+/** An election timeout is at least this many heartbeats (`validateRaftConfig`). */
+const heartbeatsPerElection = 3;
+
+/**
+ * A timeout that is set is never changed. The others keep their defaults if those fit; otherwise they are
+ * derived from what is set. Timeouts that contradict each other are left for `validateRaftConfig` to report.
+ */
+export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
+  const {
+    heartbeatIntervalMs: heartbeatMs,
+    electionTimeoutMsMin: minMs,
+    electionTimeoutMsMax: maxMs,
+  } = given;
+  const {
+    heartbeatIntervalMs: heartbeat,
+    electionTimeoutMsMin: min,
+    electionTimeoutMsMax: max,
+  } = raftSettings;
+  const withDefaults = {
+    heartbeatIntervalMs: heartbeatMs ?? heartbeat.default,
+    electionTimeoutMsMin: minMs ?? min.default,
+    electionTimeoutMsMax: maxMs ?? max.default,
+  };
+  if (areConsistent(withDefaults)) return withDefaults;
+  const preferredMinMs = maxMs === undefined ? min.default : Math.ceil(maxMs / 2);
+  const lowestMinMs = heartbeatsPerElection * Math.ceil(heartbeatMs ?? heartbeat.min);
+  const electionTimeoutMsMin =
+    minMs ?? Math.min(Math.max(preferredMinMs, lowestMinMs), maxMs ?? Infinity, min.max);
+  const longestHeartbeatMs = Math.max(
+    heartbeat.min,
+    Math.floor(electionTimeoutMsMin / heartbeatsPerElection),
+  );
+  return {
+    heartbeatIntervalMs: heartbeatMs ?? Math.min(heartbeat.default, longestHeartbeatMs),
+    electionTimeoutMsMin,
+    electionTimeoutMsMax: maxMs ?? Math.min(2 * Math.ceil(electionTimeoutMsMin), max.max),
+  };
+}
+
+/**
+ * For a configuration built as `{ ...defaultNodeConfig.raft, electionTimeoutMsMax: 900 }`, where a timeout
+ * that equals its default counts as left out.
+ */
+export function fitChangedRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
+  const changed = names.filter((name) => given[name] !== raftSettings[name].default);
+  return fitRaftTimeouts(Object.fromEntries(changed.map((name) => [name, given[name]])));
+}
+
+function areConsistent(timeouts: RaftTimeouts): boolean {
+  const { heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax } = timeouts;
+  return (
+    heartbeatsPerElection * heartbeatIntervalMs <= electionTimeoutMsMin &&
+    electionTimeoutMsMin <= electionTimeoutMsMax
+  );
+}

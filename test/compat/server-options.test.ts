@@ -1,0 +1,85 @@
+// Configurations that release a046669 accepted: a single Raft timeout, and a cluster written by hand.
+
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { completeCluster } from '../../src/server/config/cluster-options.js';
+import { validateNodeConfig } from '../../src/server/config/node-config.js';
+import { defaultNodeConfig, parseClusterConfig, type NodeConfig } from '../../src/server/index.js';
+
+const address = '127.0.0.1:7401';
+const parse = (raft: object): NodeConfig =>
+  parseClusterConfig({ members: [{ id: 'n1', address }], raft }, 'test').node;
+const timeoutsOf = ({ raft }: NodeConfig): number[] => [
+  raft.heartbeatIntervalMs,
+  raft.electionTimeoutMsMin,
+  raft.electionTimeoutMsMax,
+];
+
+describe('Raft timeouts that a cluster file leaves out', () => {
+  test.each([
+    [{ electionTimeoutMsMin: 500 }, [100, 500, 2_000]],
+    [{ electionTimeoutMsMax: 1_000 }, [100, 1_000, 1_000]],
+    [{ electionTimeoutMsMax: 900 }, [100, 450, 900]],
+    [{ electionTimeoutMsMax: 300 }, [50, 150, 300]],
+    [{ electionTimeoutMsMin: 150 }, [50, 150, 300]],
+    [{ electionTimeoutMsMin: 5_000 }, [100, 5_000, 10_000]],
+    [{ heartbeatIntervalMs: 500 }, [500, 1_500, 3_000]],
+    [{ heartbeatIntervalMs: 100, electionTimeoutMsMax: 300 }, [100, 300, 300]],
+  ])('fit %j', (raft, expected) => {
+    expect(timeoutsOf(parse(raft))).toEqual(expected);
+  });
+
+  test('fit whatever was valid with the defaults of a046669', () => {
+    const timeout = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max });
+    const fields = {
+      heartbeatIntervalMs: timeout(300),
+      electionTimeoutMsMin: timeout(1_200),
+      electionTimeoutMsMax: timeout(2_500),
+    };
+    fc.assert(
+      fc.property(fc.record(fields, { requiredKeys: [] }), (raft) => {
+        const { heartbeatIntervalMs = 50, electionTimeoutMsMin = 300, electionTimeoutMsMax = 600 } = raft;
+        fc.pre(
+          3 * heartbeatIntervalMs <= electionTimeoutMsMin && electionTimeoutMsMin <= electionTimeoutMsMax,
+        );
+        expect(parse(raft).raft).toMatchObject({ ...raft });
+      }),
+    );
+  });
+
+  test.each([
+    [{ electionTimeoutMsMin: 900, electionTimeoutMsMax: 800 }, 'must not be below'],
+    [{ heartbeatIntervalMs: 400, electionTimeoutMsMax: 900 }, 'at most a third'],
+  ])('cannot repair %j', (raft, message) => {
+    expect(() => parse(raft)).toThrow(message);
+  });
+});
+
+describe('a cluster written by hand', () => {
+  const members = [{ nodeId: 'n1', address }];
+
+  test('gets the default of everything it leaves out', () => {
+    const { node, listenOf } = completeCluster({
+      members,
+      node: { store: { groupIntervalMs: 100 }, sliceMs: 3 },
+    });
+    const store = { ...defaultNodeConfig.store, groupIntervalMs: 100 };
+    expect(node).toEqual({ ...defaultNodeConfig, store, sliceMs: 3 });
+    expect(listenOf.size).toBe(0);
+  });
+
+  test('may change one timeout of the defaults', () => {
+    const raft = { ...defaultNodeConfig.raft, electionTimeoutMsMax: 900 };
+    const { node } = completeCluster({ members, node: { ...defaultNodeConfig, raft } });
+    validateNodeConfig(node);
+    expect(timeoutsOf(node)).toEqual([100, 450, 900]);
+  });
+
+  test.each([{}, { electionTimeoutMsMax: 900 }, { heartbeatIntervalMs: 20, electionTimeoutMsMin: 150 }])(
+    'is unchanged if it was parsed from a file with %j',
+    (raft) => {
+      const parsed = parseClusterConfig({ members: [{ id: 'n1', address }], raft }, 'test');
+      expect(completeCluster(parsed)).toEqual(parsed);
+    },
+  );
+});
