@@ -282,7 +282,7 @@ const eventLines = {
   formatRaiseRefused: {
     level: 'warn',
     text: ({ level, reason }) => `format level ${level} is refused: ${reason}`,
-    fields: ({ level, code }) => ({ level, code }),
+    fields: ({ level, code }) => ({ formatLevel: level, code }),
     byAnyone: true,
   },
   // Space.

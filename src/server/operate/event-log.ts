@@ -26,6 +26,15 @@ const wordsOfAnyoneMax = 220;
 /** Sources that are told apart at a time; further ones count as one. */
 const sourcesMax = 256;
 
+/** The fields that every line has, and the name that an event's own field gets instead. */
+const reservedNames = new Map([
+  ['level', 'eventLevel'],
+  ['time', 'eventTime'],
+  ['msg', 'eventMsg'],
+  ['node', 'eventNode'],
+  ['event', 'eventName'],
+]);
+
 interface Window {
   readonly name: string;
   readonly allowance: Allowance;
@@ -117,11 +126,17 @@ export class EventLog {
     const { kind, ...held } = event;
     const said: LogFields = line.fields === undefined ? held : line.fields(event);
     const isCut = line.byAnyone === true;
-    const fields: LogFields = { event: kind, ...(isCut ? cutFields(said) : said) };
+    const fields: LogFields = { event: kind, ...withoutReserved(isCut ? cutFields(said) : said) };
     const words = line.text(event);
     const text = `${isCut ? cut(words) : words}${count}`;
     this.options.logger[line.level](omitted === 0 ? fields : { ...fields, omitted }, text);
   }
+}
+
+/** pino writes a field beside its own of the same name, and a JSON parser then keeps the wrong one. */
+function withoutReserved(fields: LogFields): LogFields {
+  const entries = Object.entries(fields).map(([name, value]) => [reservedNames.get(name) ?? name, value]);
+  return Object.fromEntries(entries) as LogFields;
 }
 
 function cut(words: string): string {
