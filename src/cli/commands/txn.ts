@@ -20,7 +20,7 @@ export function addTransactionCommand(program: Command): void {
       const bytes = file === '-' ? await readStdin() : await fileOf(file);
       // No other command waits for what reads YAML, nor opens its files.
       const { parseTransaction } = await import('../terminal/transaction-file.js');
-      const transaction = parseTransaction(new TextDecoder().decode(bytes), file === '-' ? 'stdin' : file);
+      const transaction = parseTransaction(bytes, file === '-' ? 'stdin' : file);
       const result = await withClient(flags, (client) =>
         client.txn(transaction, { guard: flags.guard, timeoutMs: flags.timeout }),
       );

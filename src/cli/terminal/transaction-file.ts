@@ -1,30 +1,67 @@
 // Files with a transaction: YAML, and so JSON too. What is wrong is told with its line and column: what does
 // not parse, and what parses and is no transaction. Nothing is sent before all of it is right.
 
-import { isNode, LineCounter, parseDocument, type Document } from 'yaml';
+import { isNode, LineCounter, parseDocument, type Document, type ErrorCode } from 'yaml';
+import { decodeFileText } from '../../base/text.js';
 import { KvorumError, type Transaction } from '../../client/index.js';
 import { transactionOf } from '../../client/transactions/operations.js';
 import { UsageError } from './exit-codes.js';
+import { checkSyntax, keepTextAsWritten, quotingAdvice, type Refuse } from './transaction-yaml.js';
 
 type Path = readonly (string | number)[];
 
 const branches = ['compare', 'success', 'failure'];
 
+/** The errors that unquoted text causes when it starts with, or contains, YAML punctuation. */
+const misreadTextCodes: readonly ErrorCode[] = [
+  'TAG_RESOLVE_FAILED',
+  'BAD_ALIAS',
+  'BAD_SCALAR_START',
+  'BLOCK_AS_IMPLICIT_KEY',
+  'UNEXPECTED_TOKEN',
+];
+
 /** `name`: of the file, for messages. Bytes that are no text are written as `!!binary` with base64. */
-export function parseTransaction(text: string, name: string): Transaction {
+export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
   const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines, customTags: ['binary'], prettyErrors: false });
-  const refuse = (offset: number, message: string): never => {
+  const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false };
+  const document = parseDocument(textOf(bytes, name), options);
+  const refuse: Refuse = (offset, message) => {
     const { line, col } = lines.linePos(offset);
     throw new UsageError(`${name}, line ${line}, column ${col}: ${message}`);
   };
-  const [problem] = document.errors;
-  if (problem !== undefined) return refuse(problem.pos[0], problem.message);
-  const given = document.toJS() as Transaction;
+  // The parser only warns of a tag that it does not know, and drops it from the value.
+  const [problem] = [...document.errors, ...document.warnings.filter(({ code }) => code !== 'BAD_DIRECTIVE')];
+  if (problem !== undefined) {
+    const advice = misreadTextCodes.includes(problem.code) ? `; ${quotingAdvice}` : '';
+    const message =
+      problem.code === 'MULTIPLE_DOCS'
+        ? 'the file must hold one YAML document, not several'
+        : problem.message;
+    return refuse(problem.pos[0], `${message}${advice}`);
+  }
+  checkSyntax(document, refuse);
+  keepTextAsWritten(document, refuse);
+  let given: Transaction;
+  try {
+    given = document.toJS() as Transaction;
+  } catch (error) {
+    // Aliases that expand beyond the parser's limit.
+    return refuse(0, (error as Error).message);
+  }
   const error = errorOf(given);
   if (error === undefined) return given;
   const path = placeOf(given, []);
   return refuse(offsetOf(document, path), error.message);
+}
+
+function textOf(bytes: Uint8Array, name: string): string {
+  try {
+    // YAML takes a lone carriage return for a line break; the parser does not.
+    return decodeFileText(bytes).replace(/\r(?!\n)/g, '\n');
+  } catch (error) {
+    throw new UsageError(`${name} ${(error as Error).message}`);
+  }
 }
 
 function errorOf(given: unknown): KvorumError | undefined {

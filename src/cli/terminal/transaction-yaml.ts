@@ -1,0 +1,119 @@
+// Guards the text in a transaction file against YAML syntax. Unquoted text that YAML would shorten is refused,
+// and a key or value that YAML would read as a number or a boolean is kept as it is written.
+
+import {
+  isAlias,
+  isCollection,
+  isMap,
+  isNode,
+  isPair,
+  isScalar,
+  visit,
+  type Document,
+  type Node,
+  type Pair,
+} from 'yaml';
+
+/** Throws an error for the given offset in the file. */
+export type Refuse = (offset: number, message: string) => never;
+
+/** Fields that hold a key or a part of one. */
+const keyFields = new Set([
+  'put',
+  'get',
+  'delete',
+  'increment',
+  'min',
+  'max',
+  'append',
+  'putStamped',
+  'key',
+  'prefix',
+  'start',
+  'end',
+]);
+const relations = new Set(['=', '!=', '<', '>']);
+/** `issue #42` and `color #ff0000`: nobody starts a comment that way. */
+const textAfterHash = /^(?:\d|[0-9a-f]{6}\b)/i;
+const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
+
+export const quotingAdvice = 'if this is text, put it in quotes';
+
+/** Refuses tags, anchors and aliases that are more likely the first word of a text, such as `!urgent`. */
+export function checkSyntax(document: Document, refuse: Refuse): void {
+  const unusedAnchors = new Set<Node>();
+  visit(document, {
+    Node(_key, node, ancestors) {
+      const offset = node.range?.[0] ?? 0;
+      if (isAlias(node)) {
+        const target = node.resolve(document);
+        if (target === undefined)
+          refuse(offset, `*${node.source} is a YAML alias without an anchor; ${quotingAdvice}`);
+        if (ancestors.includes(target))
+          refuse(offset, `the YAML alias *${node.source} is inside its own anchor`);
+        unusedAnchors.delete(target);
+      } else if (isScalar(node)) {
+        if (node.anchor !== undefined) unusedAnchors.add(node);
+        if (node.tag === '!') refuse(offset, `! is a YAML tag; ${quotingAdvice}`);
+        const isBinary = node.value instanceof Uint8Array;
+        if (isBinary && !base64.test(node.source?.replace(/\s/g, '') ?? ''))
+          refuse(offset, '!!binary must be followed by base64');
+      }
+    },
+  });
+  for (const { anchor, range } of unusedAnchors) {
+    refuse(range?.[0] ?? 0, `&${anchor} is a YAML anchor that no alias uses; ${quotingAdvice}`);
+  }
+}
+
+/** Keeps `007`, `1.10` and `true` as text where text is expected, and integers above 2^53 exact. */
+export function keepTextAsWritten(document: Document, refuse: Refuse): void {
+  visit(document, {
+    Pair(_key, pair, ancestors) {
+      const node = isAlias(pair.value) ? pair.value.resolve(document) : pair.value;
+      const name = nameOf(pair);
+      if (!expectsText(pair, ancestors)) {
+        if (isScalar(node) && isLargeInteger(node.value, node.source)) node.value = BigInt(node.source ?? '');
+        return;
+      }
+      const offset = (isNode(pair.key) ? pair.key.range?.[0] : undefined) ?? 0;
+      if (isScalar(node) && node.type === 'PLAIN' && textAfterHash.test(node.comment ?? '')) {
+        refuse(
+          offset,
+          `${name} would end before #${node.comment?.split(/\s/)[0]}, which YAML reads as a comment; ${quotingAdvice}`,
+        );
+      } else if (isScalar(node) && (typeof node.value === 'number' || typeof node.value === 'boolean')) {
+        node.value = node.source;
+      } else if (node === null || (isScalar(node) && node.value === null)) {
+        refuse(offset, `${name} is empty, null or only a # comment; ${quotingAdvice}`);
+      } else if (isCollection(node) && !mayBeCollection(name, ancestors)) {
+        refuse(offset, `${name} must be text, not ${isMap(node) ? 'a mapping' : 'a list'}; ${quotingAdvice}`);
+      }
+    },
+  });
+}
+
+function expectsText(pair: Pair, ancestors: readonly unknown[]): boolean {
+  const name = nameOf(pair);
+  if (relations.has(name)) return parentField(ancestors) === 'value';
+  if (name !== 'value') return keyFields.has(name);
+  const step = ancestors.at(-1);
+  return !(isMap(step) && (step.has('min') || step.has('max')));
+}
+
+/** A delete takes a range, and the value of a compare takes a relation. */
+function mayBeCollection(name: string, ancestors: readonly unknown[]): boolean {
+  return name === 'delete' || (name === 'value' && parentField(ancestors) === 'compare');
+}
+
+function isLargeInteger(value: unknown, source = ''): boolean {
+  return typeof value === 'number' && !Number.isSafeInteger(value) && /^[-+]?\d+$/.test(source);
+}
+
+function parentField(ancestors: readonly unknown[]): string {
+  return nameOf(ancestors.findLast((ancestor) => isPair(ancestor)));
+}
+
+function nameOf(pair: unknown): string {
+  return isPair(pair) && isScalar(pair.key) ? String(pair.key.value) : '';
+}
