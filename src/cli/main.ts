@@ -2,11 +2,13 @@
 // that says what and why, and the exit code of `cli/terminal/exit-codes.ts`. A stack trace only for bugs of
 // kvorum itself.
 
-import { Command } from 'commander';
+import { Command, CommanderError, Option } from 'commander';
 import { readFileSync } from 'node:fs';
-import { asksForJson, checkArguments, checkCommandName, mendEnvironment } from './terminal/arguments.js';
+import { asksForJson, checkArguments, checkCommandName } from './terminal/arguments.js';
+import { normalizeEnvironment, parseBooleanVariables } from './terminal/environment.js';
 import { ErrorReporter } from './terminal/errors.js';
 import { visibleLines } from './terminal/escapes.js';
+import { UsageError } from './terminal/exit-codes.js';
 import { endOnBrokenPipe } from './terminal/output.js';
 
 interface CommandGroup {
@@ -54,18 +56,37 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
   const program = new Command('kvorum')
     .description('A strongly consistent key-value store: Raft, fsync before every acknowledgement.')
     .version(packageVersion())
+    // Otherwise -V is recognized anywhere, and `put key -Version2` succeeds without writing.
+    .enablePositionalOptions()
     .showHelpAfterError('(kvorum --help lists the commands, kvorum <command> --help the options of one)')
     .configureOutput({ writeErr: (text) => void (isQuiet || process.stderr.write(visibleLines(text))) })
     .exitOverride();
   const meant = commandGroups.filter(({ names }) => names.some((name) => name === argv[0]));
   const added = await Promise.all((meant.length === 0 ? commandGroups : meant).map(({ load }) => load()));
   for (const addTo of added) addTo(program);
-  for (const command of commandsOf(program)) {
-    const behind =
-      command.registeredArguments.length === 0 ? '' : '; what begins with a hyphen goes behind --';
-    command.exitOverride().showHelpAfterError(`(--help lists the options${behind})`);
-  }
+  for (const command of commandsOf(program)) configureCommand(command);
   return program;
+}
+
+function configureCommand(command: Command): void {
+  const takesArguments = command.registeredArguments.length > 0;
+  const hint = takesArguments ? '; what begins with a hyphen goes behind --' : '';
+  command.showHelpAfterError(`(--help lists the options${hint})`).exitOverride((error) => {
+    // `put key -h` and `lock job ls -h` must not report success to a script.
+    const hasArguments = takesArguments && command.args.some((word) => !word.startsWith('-'));
+    if (error.code !== 'commander.helpDisplayed' || !hasArguments) throw error;
+    throw new UsageError(
+      `kvorum ${nameOf(command)} printed its help and did not run; if -h or --help is an argument, put -- before the arguments`,
+    );
+  });
+  parseBooleanVariables(command);
+  if (takesArguments) return;
+  // Here the flag cannot be mistaken for a key or a value.
+  command.addOption(new Option('-V, --version').hideHelp());
+  command.on('option:version', () => {
+    process.stdout.write(`${packageVersion()}\n`);
+    throw new CommanderError(0, 'commander.version', packageVersion());
+  });
 }
 
 /** All that can be run, those of groups such as `lease` one by one. */
@@ -87,7 +108,7 @@ export async function run(argv: readonly string[]): Promise<void> {
   process.on('uncaughtException', (error) => errors.endWithBug(error));
   process.on('unhandledRejection', (reason) => errors.endWithBug(reason));
   try {
-    mendEnvironment(process.env);
+    normalizeEnvironment(process.env);
     checkArguments(argv);
     checkCommandName(argv);
     const program = await createProgram(argv, json);

@@ -2,7 +2,8 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { asksForJson, checkArguments, mendEnvironment } from '../../src/cli/terminal/arguments.js';
+import { asksForJson, checkArguments } from '../../src/cli/terminal/arguments.js';
+import { normalizeEnvironment } from '../../src/cli/terminal/environment.js';
 import {
   escapeBytes,
   escapeKey,
@@ -63,10 +64,10 @@ describe('a key', () => {
     expect([...parseKey('a\\xFf\\\\x41')]).toEqual([0x61, 0xff, 0x5c, 0x78, 0x34, 0x31]);
   });
 
-  test.each(['C:\\new', 'a\\', '\\x4', '\\xg0', '\\\\\\'])(
-    'with another backslash is refused: %s',
+  test.each(['CORP\\ada', 'C:\\new', 'a\\', '\\x4', '\\xg0', '\\\\\\', '\\\\host\\share', 'C:\\x64\\bin'])(
+    'with another backslash is taken literally: %s',
     (text) => {
-      expect(() => parseKey(text)).toThrow('for a backslash itself write \\\\');
+      expect(Buffer.from(parseKey(text)).toString()).toBe(text);
     },
   );
 });
@@ -95,7 +96,7 @@ test('JSON is asked for by the option, not by a key of that name', () => {
 
 test('a variable from a file with the line ends of Windows loses their carriage return', () => {
   const environment = { KVORUM_TIMEOUT: '5s\r', KVORUM_NODE: 'n1', OTHER: 'x\r' };
-  mendEnvironment(environment);
+  normalizeEnvironment(environment);
   expect(environment).toEqual({ KVORUM_TIMEOUT: '5s', KVORUM_NODE: 'n1', OTHER: 'x\r' });
 });
 

@@ -54,7 +54,6 @@ describe('parsing', () => {
 
   test('a time without its unit is refused, and what to write is said', () => {
     expect(() => parseDuration('5')).toThrow('It needs its unit: 5s for seconds, 5ms for milliseconds.');
-    expect(() => parseConsistency('2')).toThrow('It needs its unit: 2s for seconds, 2ms for milliseconds.');
   });
 
   test('the help of every command with a time says its unit', async () => {

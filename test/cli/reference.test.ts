@@ -11,7 +11,8 @@ import { exitCodes, exitCodeWords, type ExitKind } from '../../src/cli/terminal/
 const path = new URL('../../docs/command-line.md', import.meta.url).pathname;
 const commands = commandsOf(await createProgram()).filter((command) => nameOf(command) !== loadCommandName);
 /** The options of every command that talks to a cluster: `status` has no others. */
-const shared = commands.find((command) => nameOf(command) === 'status')?.options ?? [];
+const shared =
+  commands.find((command) => nameOf(command) === 'status')?.options.filter((option) => !option.hidden) ?? [];
 const isShared = (option: Option): boolean =>
   shared.some(({ flags, description }) => option.flags === flags && option.description === description);
 

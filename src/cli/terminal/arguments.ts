@@ -1,4 +1,4 @@
-// What a shell and its surroundings do to arguments and environment values before a command sees them.
+// What a shell and its surroundings do to arguments before a command sees them.
 
 import { UsageError } from './exit-codes.js';
 
@@ -43,14 +43,4 @@ export function checkCommandName(argv: readonly string[]): void {
 export function asksForJson(argv: readonly string[]): boolean {
   const end = argv.indexOf('--');
   return argv.slice(0, end === -1 ? undefined : end).includes('--json');
-}
-
-/**
- * Files of variables that were saved with the line ends of Windows leave a carriage return behind each value.
- * No value of kvorum's ends with one.
- */
-export function mendEnvironment(environment: NodeJS.ProcessEnv): void {
-  for (const [name, value] of Object.entries(environment)) {
-    if (name.startsWith('KVORUM_') && value?.endsWith('\r')) environment[name] = value.replace(/\r+$/, '');
-  }
 }

@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { parseJsonStrictly } from '../../base/json.js';
 import { decodeFileText } from '../../base/text.js';
 import { identityOfUri } from '../../certificates/identity.js';
 import { certificatesIn, subjectNamesOf } from '../../certificates/x509.js';
@@ -65,10 +66,12 @@ function clustersPath(): string {
 function fieldsOf(path: string, name: string): unknown {
   let clusters: unknown;
   try {
-    clusters = JSON.parse(decodeFileText(readOwn(path)));
+    clusters = parseJsonStrictly(decodeFileText(readOwn(path)));
   } catch (error) {
     if (error instanceof UsageError) throw error;
     const { code, message } = error as NodeJS.ErrnoException;
+    if (error instanceof SyntaxError)
+      throw new UsageError(`${path} cannot be read: invalid JSON at ${message}`);
     if (code === 'ENOENT') throw new UsageError(`there is no ${path} with the cluster ${name}: ${example}`);
     throw new UsageError(`${path} cannot be read: ${message}`);
   }

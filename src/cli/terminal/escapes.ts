@@ -3,7 +3,6 @@
 // same way wherever it is printed and wherever it is given: what a command printed can be given to the next.
 
 import { Buffer } from 'node:buffer';
-import { InvalidArgumentError } from 'commander';
 import { hiddenCharacters, visibleJson } from '../../base/text.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -61,17 +60,14 @@ function hex(byte: number): string {
 
 /**
  * The bytes of a key on the command line: its text in UTF-8, with `\xNN` for the byte NN and `\\` for a
- * backslash. Any other backslash is refused, not guessed about.
+ * backslash. Text with any other backslash, such as `CORP\ada` or `\\host\share`, cannot come from
+ * `escapeKey`, so all of it is taken literally.
  */
 export function parseKey(text: string): Uint8Array {
   const parts = text.match(/\\x[0-9a-fA-F]{2}|\\\\|\\|[^\\]+/g) ?? [];
+  if (parts.some((part) => part === '\\')) return Buffer.from(text);
   return Buffer.concat(
     parts.map((part) => {
-      if (part === '\\') {
-        throw new InvalidArgumentError(
-          'a backslash begins a byte, \\xNN; for a backslash itself write \\\\.',
-        );
-      }
       if (part === '\\\\') return Buffer.from('\\');
       return part.startsWith('\\x') ? Buffer.from(part.slice(2), 'hex') : Buffer.from(part);
     }),

@@ -61,7 +61,7 @@ export function fileOption(flags: string, words: string, variable?: string): Opt
   return variable === undefined ? option : option.env(variable);
 }
 
-/** An empty variable is a mistake: without it a command would connect in another way. */
+/** An empty flag is a mistake: without the flag the command would connect in another way. */
 export function parseFilled(text: string): string {
   if (text === '') throw new InvalidArgumentError('It must not be empty.');
   return text;
@@ -85,6 +85,7 @@ export function connectionVariables({ endpoints, ca, cert, key }: ClientFlags): 
 export function timeoutOption(words: string, defaultMs: number): Option {
   return timeOption('--timeout <time>', words)
     .env('KVORUM_TIMEOUT')
+    .argParser(parseDurationOrMilliseconds)
     .default(defaultMs, formatSeconds(defaultMs));
 }
 
@@ -153,6 +154,11 @@ export function parseDuration(text: string): number {
   return milliseconds;
 }
 
+/** As `parseDuration`, but a bare number is milliseconds. Scripts rely on this in `--timeout` and `--consistency`. */
+export function parseDurationOrMilliseconds(text: string): number {
+  return parseDuration(/^\d+(?:\.\d+)?$/.test(text) ? `${text}ms` : text);
+}
+
 const unitsBytes = new Map([
   ['MB', 1e6],
   ['GB', 1e9],
@@ -205,7 +211,7 @@ export function wordListParser<Word extends string>(allowed: readonly Word[]): (
 /** `linearizable`, `leaderLease`, `serializable`, or a time: the largest staleness allowed. */
 export function parseConsistency(text: string): ConsistencyLevel {
   if (text === 'linearizable' || text === 'leaderLease' || text === 'serializable') return text;
-  if (/^\d/.test(text)) return { maxStalenessMs: parseDuration(text) };
+  if (/^\d/.test(text)) return { maxStalenessMs: parseDurationOrMilliseconds(text) };
   throw new InvalidArgumentError('It must be linearizable, serializable, leaderLease, or a time such as 2s.');
 }
 

@@ -139,7 +139,7 @@ export function endOnBrokenPipe(): void {
 /** Whether to colour stderr: FORCE_COLOR, then NO_COLOR, then whether it is a terminal. */
 function useColor(): boolean {
   const force = process.env['FORCE_COLOR'];
-  if (force !== undefined && force !== '' && force !== '0') return true;
+  if (force !== undefined && !['', '0', 'false'].includes(force)) return true;
   const refuse = process.env['NO_COLOR'];
   return (refuse === undefined || refuse === '') && process.stderr.isTTY && process.env['TERM'] !== 'dumb';
 }

@@ -1,0 +1,45 @@
+// How commands read their environment variables: an empty one is unset, and a boolean one is parsed.
+
+import type { Command } from 'commander';
+import { UsageError } from './exit-codes.js';
+
+/** `watch --exec` passes data in these, so an empty value is meaningful to the commands it runs. */
+const dataVariables = new Set(['KVORUM_VALUE', 'KVORUM_PREVIOUS']);
+
+const trueWords = ['true', '1', 'yes', 'on'];
+const falseWords = ['false', '0', 'no', 'off'];
+
+/**
+ * Removes the carriage return that an env file with Windows line endings leaves after each value, then
+ * removes empty variables, which templates write for settings that have no value.
+ */
+export function normalizeEnvironment(environment: NodeJS.ProcessEnv): void {
+  for (const [name, value = ''] of Object.entries(environment)) {
+    if (!name.startsWith('KVORUM_') || dataVariables.has(name)) continue;
+    const trimmed = value.replace(/\r+$/, '');
+    if (trimmed === '') delete environment[name];
+    else environment[name] = trimmed;
+  }
+}
+
+/** Commander turns a flag on whenever its variable exists, even if the value is `false`. */
+export function parseBooleanVariables(command: Command): void {
+  for (const option of command.options) {
+    const { envVar } = option;
+    if (envVar === undefined || option.required || option.optional) continue;
+    // Runs after Commander's own listener, and only if the flag is not on the command line.
+    command.on(`optionEnv:${option.name()}`, () => {
+      const isOn = parseBoolean(envVar, process.env[envVar] ?? '');
+      command.setOptionValueWithSource(option.attributeName(), option.negate ? !isOn : isOn, 'env');
+    });
+  }
+}
+
+function parseBoolean(name: string, value: string): boolean {
+  const word = value.trim().toLowerCase();
+  if (trueWords.includes(word)) return true;
+  if (falseWords.includes(word) || word === '') return false;
+  throw new UsageError(
+    `${name} must be one of ${[...trueWords, ...falseWords].join(', ')}, not ${JSON.stringify(value.slice(0, 100))}`,
+  );
+}

@@ -1,0 +1,93 @@
+// How arguments and environment variables reach a command. No command runs here.
+
+import type { OptionValues } from 'commander';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { commandsOf, createProgram } from '../../src/cli/main.js';
+import { normalizeEnvironment } from '../../src/cli/terminal/environment.js';
+
+afterEach(() => void vi.unstubAllEnvs());
+
+async function parse(...argv: string[]): Promise<{ args: string[]; options: OptionValues }> {
+  const program = await createProgram(argv, true);
+  let parsed = { args: [] as string[], options: {} };
+  for (const command of commandsOf(program)) {
+    command.configureOutput({ writeOut: () => undefined });
+    command.action(() => void (parsed = { args: command.args, options: command.opts() }));
+  }
+  await program.parseAsync(argv, { from: 'user' });
+  return parsed;
+}
+
+describe('an argument that starts with a hyphen', () => {
+  test.each([['put k -Version2'], ['put k -V'], ['get -V'], ['lock job node --version']])(
+    'is no request for the version: %s',
+    async (line) => {
+      await expect(parse(...line.split(' '))).rejects.toMatchObject({ code: 'commander.unknownOption' });
+    },
+  );
+
+  test.each([['put k -h'], ['lock job ls --help']])(
+    'does not end in success if it prints the help: %s',
+    async (line) => {
+      await expect(parse(...line.split(' '))).rejects.toThrow('printed its help and did not run');
+    },
+  );
+
+  test('is taken after --, and as the value of an option', async () => {
+    expect((await parse('put', '--', 'k', '-Version2')).args).toEqual(['k', '-Version2']);
+    expect((await parse('range', '--prefix', '-V')).options['prefix']).toEqual(Buffer.from('-V'));
+  });
+
+  test('asks for the help if it stands alone', async () => {
+    await expect(parse('put', '--help')).rejects.toMatchObject({ exitCode: 0 });
+  });
+});
+
+describe('a bare number', () => {
+  test('is milliseconds in --timeout, KVORUM_TIMEOUT and --consistency', async () => {
+    vi.stubEnv('KVORUM_TIMEOUT', '60000');
+    expect((await parse('get', 'k', '--consistency', '250')).options).toMatchObject({
+      timeout: 60_000,
+      consistency: { maxStalenessMs: 250 },
+    });
+    expect((await parse('bench', '--timeout', '1500')).options['timeout']).toBe(1_500);
+  });
+
+  test('is refused as a TTL', async () => {
+    await expect(parse('put', 'k', 'v', '--ttl', '30')).rejects.toThrow('It needs its unit');
+  });
+});
+
+describe('a boolean variable', () => {
+  test.each([
+    ['true', true],
+    ['1', true],
+    ['YES', true],
+    ['on', true],
+    ['false', false],
+    ['False', false],
+    ['0', false],
+    ['no', false],
+    ['off', false],
+  ])('is parsed: %s', async (value, expected) => {
+    vi.stubEnv('KVORUM_INSECURE', value);
+    expect((await parse('start')).options['insecure']).toBe(expected);
+  });
+
+  test('is refused if it is neither true nor false', async () => {
+    vi.stubEnv('KVORUM_INSECURE', 'never');
+    await expect(parse('start')).rejects.toThrow(/^KVORUM_INSECURE must be one of true, .*, not "never"$/);
+  });
+
+  test('gives way to the flag', async () => {
+    vi.stubEnv('KVORUM_INSECURE', 'false');
+    expect((await parse('start', '--insecure')).options['insecure']).toBe(true);
+  });
+});
+
+test('an empty variable is unset, unless it carries data or belongs to another program', () => {
+  const kept = { KVORUM_NODE: 'n1', KVORUM_VALUE: '', OTHER: '' };
+  const environment = { ...kept, KVORUM_INSECURE: '', KVORUM_TIMEOUT: '', KVORUM_DATA_DIR: '\r' };
+  normalizeEnvironment(environment);
+  expect(environment).toStrictEqual(kept);
+});
