@@ -39,7 +39,11 @@ const importTable: Readonly<Record<string, FolderRule>> = {
   raft: { code: ['base'], modules: [] },
   kv: { code: ['base'], modules: [] },
   wire: { code: ['base'], types: ['raft', 'kv'], files: [storeLimits, formatLevels], modules: ['msgpackr'] },
-  storage: { code: ['base'], types: ['raft', 'kv'], modules: ['node:fs', 'node:path', 'node:zlib', 'level'] },
+  storage: {
+    code: ['base'],
+    types: ['raft', 'kv'],
+    modules: ['node:child_process', 'node:fs', 'node:path', 'node:zlib', 'level'],
+  },
   certificates: { code: ['base'], modules: ['node:crypto', 'node:net', 'node:path'] },
   backup: { code: ['base'], types: ['kv'], files: [storeLimits], modules: ['node:zlib'] },
   transport: {

@@ -6,6 +6,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import type { Disk, DiskFile, Done } from '../../base/env.js';
 import { Descriptors } from './descriptors.js';
+import { FreeSpaceMeter } from './free-space-meter.js';
 import { attempt, diskError, FolderUses, NodeFile, type WriteCalls } from './node-file.js';
 import { writeZeros } from './zeros.js';
 
@@ -22,11 +23,13 @@ export class NodeDisk implements Disk {
   private readonly calls: WriteCalls;
   private readonly descriptors: Descriptors;
   private readonly uses = new FolderUses();
+  private readonly freeSpace: FreeSpaceMeter;
   private freedLaterCount = 0;
 
   /** `calls`: the system's own, unless a test wants short writes. `descriptors` are closed with the disk. */
   constructor(root: string, calls: WriteCalls = fs, descriptors: Descriptors = new Descriptors()) {
     this.root = root;
+    this.freeSpace = new FreeSpaceMeter(root);
     this.calls = calls;
     this.descriptors = descriptors;
   }
@@ -112,10 +115,11 @@ export class NodeDisk implements Disk {
 
   freeBytes(whenDone: (error: Error | undefined, bytes: number) => void): void {
     const done = this.uses.begin(whenDone);
-    fs.statfs(this.root, (error, stats) => {
-      if (error !== null) done(diskError('ask the free space of', this.root, undefined, error), 0);
-      else done(undefined, stats.bavail * stats.bsize);
-    });
+    this.freeSpace.measure().then(
+      (bytes) => setImmediate(done, undefined, bytes),
+      (error: unknown) =>
+        setImmediate(done, diskError('ask the free space of', this.root, undefined, error as Error), 0),
+    );
   }
 
   /**

@@ -1,0 +1,62 @@
+// Measures the free space of a file system. statfs counts blocks in units of `frsize`, which Node 20 does not
+// expose (nodejs/node#62277). `bsize` is the same on most file systems, but on Docker Desktop mounts it is the
+// transfer size, 256 times as large.
+
+import { execFile } from 'node:child_process';
+import { statfs } from 'node:fs/promises';
+
+export interface FileSystemStats {
+  readonly type: number;
+  readonly bsize: number;
+  readonly bavail: number;
+  readonly frsize?: number;
+}
+
+/** The system's, unless a test replaces them. */
+export interface FileSystemCalls {
+  statfs(path: string): Promise<FileSystemStats>;
+  /** `frsize` from another source; `undefined` if there is none. */
+  fragmentBytes(path: string): Promise<number | undefined>;
+}
+
+const usualBlockBytes = 4_096;
+/** Magic numbers of FUSE (which includes virtiofs) and of Docker Desktop's fakeowner. */
+const sharedMountTypes = new Set([0x6573_5546, 0x6a65_6a63]);
+const statTimeoutMs = 5_000;
+
+export const systemCalls: FileSystemCalls = {
+  statfs: (path) => statfs(path),
+  fragmentBytes: (path) =>
+    new Promise((resolve) => {
+      // Elsewhere `bsize` is the unit of the counts, and `stat` has other options.
+      if (process.platform !== 'linux') return resolve(undefined);
+      execFile('stat', ['-f', '-c', '%S', '--', path], { timeout: statTimeoutMs }, (error, output) => {
+        resolve(error === null && Number(output) > 0 ? Number(output) : undefined);
+      });
+    }),
+};
+
+export class FreeSpaceMeter {
+  private readonly path: string;
+  private readonly calls: FileSystemCalls;
+  private fragmentBytes: Promise<number | undefined> | undefined;
+
+  constructor(path: string, calls = systemCalls) {
+    this.path = path;
+    this.calls = calls;
+  }
+
+  /** Bytes that this account can still write. Rejects with the error of statfs. */
+  async measure(): Promise<number> {
+    const stats = await this.calls.statfs(this.path);
+    return stats.bavail * (await this.unitBytes(stats));
+  }
+
+  private async unitBytes({ type, bsize, frsize = 0 }: FileSystemStats): Promise<number> {
+    if (frsize > 0) return frsize;
+    if (bsize <= usualBlockBytes) return bsize;
+    // A large `bsize` may be right, as on ZFS and NFS. Asked once: it starts a process.
+    this.fragmentBytes ??= this.calls.fragmentBytes(this.path).catch(() => undefined);
+    return (await this.fragmentBytes) ?? (sharedMountTypes.has(type) ? usualBlockBytes : bsize);
+  }
+}
