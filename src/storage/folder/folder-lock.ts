@@ -4,7 +4,7 @@
 // containers that share the folder, which a socket or a file with a process id would not. Beside it stands
 // the holder's process id, only for the message to whoever comes second; it is never used to decide anything.
 
-import { readFileSync } from 'node:fs';
+import { existsSync, fstatSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Level } from 'level';
 import { KvorumError } from '../../base/errors.js';
@@ -15,6 +15,11 @@ import { writePrivateFile } from './modes.js';
 const lockName = 'lock';
 /** In the lock's folder; not a name that LevelDB uses. */
 const holderName = 'HOLDER';
+/** Lists the open file descriptors of this process on Linux and macOS. */
+const descriptorDirectory = '/dev/fd';
+
+/** Real paths of the locks that this thread holds or is taking. */
+const heldDirectories = new Set<string>();
 
 export interface FolderLock {
   release(): Promise<void>;
@@ -29,9 +34,9 @@ export async function lockDataFolder(
   descriptors = new Descriptors(),
 ): Promise<FolderLock> {
   const directory = join(dataDirectory, lockName);
-  let database: Level;
+  let lock: FolderLock | undefined;
   try {
-    database = await descriptors.promised('lock the data folder', () => openLock(directory));
+    lock = await descriptors.promised('lock the data folder', () => takeLock(directory));
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     if (cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED') {
@@ -46,8 +51,45 @@ export async function lockDataFolder(
     const message = `the data folder ${dataDirectory} cannot be locked: ${reason}; ${advice}`;
     throw new KvorumError('DISK', message, { details, cause });
   }
+  if (lock === undefined) throw folderInUse(directory, undefined);
   noteHolder(directory);
-  return { release: () => database.close() };
+  return lock;
+}
+
+/**
+ * `undefined` if this process holds the lock already. LevelDB must not be asked then: it compares paths as
+ * text, and when it does refuse, it closes the file, which drops the fcntl lock of the whole process.
+ */
+async function takeLock(directory: string): Promise<FolderLock | undefined> {
+  const parent = realpathSync.native(dirname(directory));
+  const realDirectory = join(parent, lockName);
+  if (heldDirectories.has(realDirectory) || isOpenInProcess(join(realDirectory, 'LOCK'))) return undefined;
+  heldDirectories.add(realDirectory);
+  try {
+    const database = await openLock(realDirectory);
+    let released: Promise<void> | undefined;
+    return {
+      release: () => (released ??= database.close().finally(() => heldDirectories.delete(realDirectory))),
+    };
+  } catch (error) {
+    heldDirectories.delete(realDirectory);
+    throw error;
+  }
+}
+
+/** Finds holders that `heldDirectories` cannot: worker threads, other copies of this module, bind mounts. */
+function isOpenInProcess(path: string): boolean {
+  const file = statSync(path, { bigint: true, throwIfNoEntry: false });
+  if (file === undefined || !existsSync(descriptorDirectory)) return false;
+  return readdirSync(descriptorDirectory).some((descriptor) => {
+    try {
+      const { dev, ino } = fstatSync(Number(descriptor), { bigint: true });
+      return dev === file.dev && ino === file.ino;
+    } catch {
+      // Closed since it was listed.
+      return false;
+    }
+  });
 }
 
 async function openLock(directory: string): Promise<Level> {

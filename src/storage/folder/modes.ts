@@ -3,11 +3,12 @@
 // files included, which are made by its rules. The files are narrowed all the same, for the day when they are
 // copied out of it.
 
-import { chmodSync, lstatSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
 import type { Report } from '../../base/env.js';
 import type { StorageEvent } from '../events.js';
+import { syncAncestors } from './ancestors.js';
 
 const folderMode = 0o700;
 const fileMode = 0o600;
@@ -20,7 +21,7 @@ const ownName = /^(lock|\w+\.json(\.tmp)?|db(-\d+)?(\.opening|\.removed)?|wal(-\
 const hasModes = process.platform !== 'win32';
 
 /**
- * Makes the data folder, and what is missing above it, for this account alone. Throws `DISK`. One that is
+ * Makes the data folder, and what is missing above it, durably and for this account alone. Throws `DISK`. One that is
  * there and open to others is narrowed, which is reported; so is one that may not be narrowed, such as the
  * root of a mounted volume.
  */
@@ -33,6 +34,8 @@ export function makePrivateFolder(directory: string, report: Report<StorageEvent
     const message = `cannot make the data folder ${directory}: ${(cause as Error).message}`;
     throw new KvorumError('DISK', message, { cause });
   }
+  // Also if it was there: its maker, or a start that crashed, may not have synced its name.
+  if (!existsSync(join(directory, 'identity.json'))) syncAncestors(directory);
   if (hasModes) narrow(directory, report);
 }
 
