@@ -1,124 +1,170 @@
-// The checksums of a LevelDB table, which LevelDB does not look at when it reads: a flipped bit in a key, or
-// in the index, makes keys that are there look absent. Versions (`V/`) are by far the most bytes of a store,
-// and are left out: each has a check of its own, which is compared whenever it is read
-// (kv/records/version-record.ts). Must never trust a length or an offset that is not within the file. Source:
-// LevelDB's doc/table_format.md.
+// Verifies the checksums of a LevelDB table, which LevelDB ignores when it reads. A flipped bit in a key, the
+// index, the metaindex or the Bloom filter makes keys look absent. Never trusts a length or an offset that is
+// not within the file. Source: LevelDB's doc/table_format.md.
 
 import { open, type FileHandle } from 'node:fs/promises';
+import type { ByteString } from '../../base/bytes.js';
 import { crc32c, FieldReader, unmask } from './bytes.js';
 
-/** Two places, each an offset and a length, padded; then eight bytes that are the same in all tables. */
+/** Two block handles, each an offset and a length, padded; then eight bytes that are the same in all tables. */
 const footerBytes = 48;
 const magic = 0xdb47_7524_8b80_fb57n;
 /** After each block: whether it is compressed, and its checksum. */
 const trailerBytes = 5;
 /** Read in one go; checking so much takes about a millisecond. */
 const runBytesMax = 262_144;
-/** After a key of the index: the number of the operation that wrote it. */
+/** After each key: the kind of the operation that wrote it, then its sequence number. */
 const keySuffixBytes = 8;
-/** The folder of versions: first key, and the first one after it. */
-const versionsStart = 'V/';
-const versionsEnd = 'V0';
+const kindDeletion = 0;
+const uncompressed = 0;
 
 interface Place {
   readonly offset: number;
   readonly bytes: number;
 }
 
-/** What is damaged in the table, in words; versions are not looked at. `bytes`: the size of the file. */
-export async function problemOfBlocks(path: string, bytes: number): Promise<string | undefined> {
+export interface TableCheckOptions {
+  /** Verifies only the index, the metaindex and the filter. Default false. */
+  readonly skipsData?: boolean;
+  /** Describes what is wrong with a record whose block has the right checksum. */
+  readonly problemOfRecord?: (key: ByteString, value: Uint8Array) => string | undefined;
+  /** Awaited after each run of blocks, with its size and the time that verifying it held the event loop. */
+  readonly pace?: (bytes: number, busyMs: number) => Promise<void>;
+}
+
+/** Describes the first corruption in the table; `undefined` if there is none. `bytes`: the size of the file. */
+export async function problemOfBlocks(
+  path: string,
+  bytes: number,
+  options: TableCheckOptions = {},
+): Promise<string | undefined> {
   if (bytes < footerBytes) return 'it is shorter than the end of a table';
   const file = await open(path, 'r');
   try {
     const footer = await read(file, { offset: bytes - footerBytes, bytes: footerBytes });
     if (footer.readBigUInt64LE(footerBytes - 8) !== magic) return 'it does not end as a table';
-    const fields = new FieldReader(footer);
-    placeIn(fields);
-    const indexPlace = placeIn(fields);
-    const index = await readBlock(file, indexPlace, bytes);
-    if (index === undefined) return wrongBlock(indexPlace);
-    const blocks = blocksToCheck(index);
-    if (blocks === undefined) return 'its index cannot be understood';
-    for (const run of runsOf(blocks)) {
-      const wrong = await wrongBlockOf(file, run, bytes);
-      if (wrong !== undefined) return wrongBlock(wrong);
-    }
-    return undefined;
+    const handles = new FieldReader(footer);
+    // The metaindex lists the filter block, and the index the data blocks.
+    const [metaindex, index] = [placeIn(handles), placeIn(handles)];
+    const table = { file, bytes };
+    const dataOptions = options.skipsData === true ? undefined : options;
+    return (
+      (await problemOfListed(table, metaindex, { ...options, problemOfRecord: undefined })) ??
+      (await problemOfListed(table, index, dataOptions))
+    );
   } finally {
     await file.close();
   }
 }
 
-/** The blocks that hold something else than versions. `undefined` for an index that is none. */
-function blocksToCheck(index: Buffer): Place[] | undefined {
-  const restarts = index.length < 4 ? -1 : index.readUInt32LE(index.length - 4);
-  const end = index.length - 4 - restarts * 4;
-  if (restarts < 0 || end < 0) return undefined;
-  const fields = new FieldReader(index.subarray(0, end));
+interface Table {
+  readonly file: FileHandle;
+  readonly bytes: number;
+}
+
+interface BlockCheck extends Pick<TableCheckOptions, 'pace'> {
+  readonly problemOfRecord?: TableCheckOptions['problemOfRecord'] | undefined;
+}
+
+/** Verifies an index block and, unless `check` is `undefined`, the blocks that it lists. */
+async function problemOfListed(
+  table: Table,
+  indexPlace: Place,
+  check: BlockCheck | undefined,
+): Promise<string | undefined> {
+  if (!isWithin(indexPlace, table.bytes)) return wrongBlock(indexPlace);
+  const index = await read(table.file, { offset: indexPlace.offset, bytes: indexPlace.bytes + trailerBytes });
+  if (!isRight(index)) return wrongBlock(indexPlace);
+  if (check === undefined) return undefined;
   const places: Place[] = [];
-  let key = '';
-  while (!fields.atEnd) {
-    const before = key;
-    const shared = fields.number();
-    const ownBytes = fields.number();
-    fields.number();
-    key = key.slice(0, shared) + fields.text(ownBytes).toString('latin1');
-    const place = placeIn(fields);
-    if (fields.isOver || key.length < keySuffixBytes) return undefined;
-    // Every key of the block is after the one named before it, and not after its own.
-    const first = before.slice(0, -keySuffixBytes);
-    if (first < versionsStart || key.slice(0, -keySuffixBytes) >= versionsEnd) places.push(place);
+  const problem = findInBlock(index, (_key, handle) => {
+    const place = placeIn(new FieldReader(handle));
+    places.push(place);
+    return isWithin(place, table.bytes) ? undefined : wrongBlock(place);
+  });
+  if (problem !== undefined) return problem;
+  await check.pace?.(index.length, 0);
+  for (const run of runsOf(places)) {
+    const found = await problemOfRun(table.file, run, check);
+    if (found !== undefined) return found;
   }
-  return places;
+  return undefined;
 }
 
 /** Blocks that follow on each other, to be read in one go. */
-function runsOf(blocks: readonly Place[]): Place[][] {
-  const runs: Place[][] = [];
-  let run: Place[] = [];
-  let runBytes = 0;
-  let end = -1;
+interface Run {
+  readonly offset: number;
+  bytes: number;
+  readonly blocks: Place[];
+}
+
+function runsOf(blocks: readonly Place[]): Run[] {
+  const runs: Run[] = [];
   for (const place of blocks) {
-    if (place.offset !== end || runBytes + place.bytes > runBytesMax) {
-      run = [];
+    let run = runs.at(-1);
+    if (
+      run === undefined ||
+      place.offset !== run.offset + run.bytes ||
+      run.bytes + place.bytes > runBytesMax
+    ) {
+      run = { offset: place.offset, bytes: 0, blocks: [] };
       runs.push(run);
-      runBytes = 0;
     }
-    run.push(place);
-    runBytes += place.bytes + trailerBytes;
-    end = place.offset + place.bytes + trailerBytes;
+    run.blocks.push(place);
+    run.bytes += place.bytes + trailerBytes;
   }
   return runs;
 }
 
-/** The first block of a run that is not within the file, or has another checksum. */
-async function wrongBlockOf(
+async function problemOfRun(
   file: FileHandle,
-  run: readonly Place[],
-  fileBytes: number,
-): Promise<Place | undefined> {
-  const outside = run.find((place) => !isWithin(place, fileBytes));
-  const [first] = run;
-  const last = run.at(-1);
-  if (outside !== undefined || first === undefined || last === undefined) return outside;
-  const bytes = last.offset + last.bytes + trailerBytes - first.offset;
-  const buffer = await read(file, { offset: first.offset, bytes });
-  return run.find((place) => {
-    const begin = place.offset - first.offset;
-    return !isRight(buffer.subarray(begin, begin + place.bytes + trailerBytes));
-  });
+  run: Run,
+  { problemOfRecord, pace }: BlockCheck,
+): Promise<string | undefined> {
+  const buffer = await read(file, run);
+  const startedMs = performance.now();
+  for (const place of run.blocks) {
+    const begin = place.offset - run.offset;
+    const block = buffer.subarray(begin, begin + place.bytes + trailerBytes);
+    if (!isRight(block)) return wrongBlock(place);
+    if (problemOfRecord === undefined) continue;
+    const problem = findInBlock(block, (key, value) =>
+      key.charCodeAt(key.length - keySuffixBytes) === kindDeletion
+        ? undefined
+        : problemOfRecord(key.slice(0, -keySuffixBytes), value),
+    );
+    if (problem !== undefined) return problem;
+  }
+  await pace?.(run.bytes, performance.now() - startedMs);
+  return undefined;
 }
+
+/** Visits the entries of a block (with its trailer) until `visit` returns a problem. */
+function findInBlock(
+  block: Buffer,
+  visit: (key: ByteString, value: Buffer) => string | undefined,
+): string | undefined {
+  const bytes = block.length - trailerBytes;
+  // Stores are written without compression. Of a block that another tool compressed, only the checksum counts.
+  if (block[bytes] !== uncompressed) return undefined;
+  const end = bytes < 4 ? -1 : bytes - 4 - 4 * block.readUInt32LE(bytes - 4);
+  if (end < 0) return malformedBlock;
+  const fields = new FieldReader(block.subarray(0, end));
+  for (let key = ''; !fields.atEnd;) {
+    const [sharedBytes, ownBytes, valueBytes] = [fields.number(), fields.number(), fields.number()];
+    key = key.slice(0, sharedBytes) + fields.text(ownBytes).toString('latin1');
+    const value = fields.text(valueBytes);
+    const problem = fields.isOver ? malformedBlock : visit(key, value);
+    if (problem !== undefined) return problem;
+  }
+  return undefined;
+}
+
+const malformedBlock = 'one of its blocks is malformed';
 
 function placeIn(fields: FieldReader): Place {
   const offset = fields.number();
   return { offset, bytes: fields.number() };
-}
-
-/** `undefined` for one that is not within the file, or has another checksum. */
-async function readBlock(file: FileHandle, place: Place, fileBytes: number): Promise<Buffer | undefined> {
-  if (!isWithin(place, fileBytes)) return undefined;
-  const block = await read(file, { offset: place.offset, bytes: place.bytes + trailerBytes });
-  return isRight(block) ? block.subarray(0, place.bytes) : undefined;
 }
 
 function isWithin({ offset, bytes }: Place, fileBytes: number): boolean {

@@ -1,0 +1,110 @@
+// Reads the record format that LevelDB's logs and manifests share, and tells a torn write from bit rot.
+// Source: LevelDB's doc/log_format.md.
+
+import { open } from 'node:fs/promises';
+import { crc32c, unmask } from './bytes.js';
+
+const blockBytes = 32_768;
+const headerBytes = 7;
+/** Blocks read and checked in one go: about a millisecond. */
+const blocksPerRead = 8;
+
+type LogRecord =
+  | { readonly kind: 'whole'; readonly offset: number; readonly bytes: Buffer }
+  /** `isRotten`: it was once written whole, so no crash explains it. */
+  | { readonly kind: 'bad'; readonly offset: number; readonly isRotten?: boolean };
+
+const pieceKinds = { zero: 0, full: 1, first: 2, middle: 3, last: 4 } as const;
+
+/** The records of a file in order, and each place where one cannot be read. */
+export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
+  const file = await open(path, 'r');
+  try {
+    const assembly = new Assembly();
+    const buffer = Buffer.allocUnsafe(blocksPerRead * blockBytes);
+    for (let from = 0; ;) {
+      const { bytesRead } = await file.read(buffer, 0, buffer.length, from);
+      for (let block = 0; block < bytesRead; block += blockBytes) {
+        const bytes = buffer.subarray(block, Math.min(block + blockBytes, bytesRead));
+        yield* assembly.takeBlock(bytes, from + block);
+      }
+      from += bytesRead;
+      if (bytesRead < buffer.length) break;
+    }
+    const unfinished = assembly.end();
+    if (unfinished !== undefined) yield unfinished;
+  } finally {
+    await file.close();
+  }
+}
+
+/** Whether the piece at `at` is within the block and has the right checksum, if it has this length. */
+function hasChecksum(block: Buffer, at: number, length: number): boolean {
+  const end = at + headerBytes + length;
+  return end <= block.length && unmask(block.readUInt32LE(at)) === crc32c(block.subarray(at + 6, end));
+}
+
+/**
+ * LevelDB drops the rest of the block after a bad piece, with every record in it. A piece that another record
+ * follows had been synced, and one that is right but for one bit of its length was written whole.
+ */
+function isRotten(block: Buffer, at: number, length: number): boolean {
+  const next = at + headerBytes + length;
+  if (next + headerBytes <= block.length && hasChecksum(block, next, block.readUInt16LE(next + 4)))
+    return true;
+  for (let bit = 0; bit < 16; bit++) if (hasChecksum(block, at, length ^ (1 << bit))) return true;
+  return false;
+}
+
+/** Puts the pieces of records together: none crosses the end of a block. */
+class Assembly {
+  private pieces: Buffer[] = [];
+  /** Of the record whose pieces are being gathered. */
+  private begun: number | undefined;
+
+  *takeBlock(block: Buffer, blockOffset: number): Generator<LogRecord> {
+    for (let at = 0; at + headerBytes <= block.length;) {
+      const length = block.readUInt16LE(at + 4);
+      const kind = block[at + 6] ?? 0;
+      const offset = blockOffset + at;
+      const end = at + headerBytes + length;
+      // Space that was allocated and never written.
+      if (kind === pieceKinds.zero && length === 0) return;
+      if (!hasChecksum(block, at, length)) {
+        // Its length is not to be trusted: LevelDB goes on with the next block, too.
+        this.forget();
+        yield { kind: 'bad', offset, isRotten: isRotten(block, at, length) };
+        return;
+      }
+      // The buffer is used again for the blocks to come.
+      yield* this.takePiece(kind, offset, Buffer.from(block.subarray(at + headerBytes, end)));
+      at = end;
+    }
+  }
+
+  /** A record whose last piece is missing. */
+  end(): LogRecord | undefined {
+    return this.begun === undefined ? undefined : { kind: 'bad', offset: this.begun };
+  }
+
+  private *takePiece(kind: number, offset: number, piece: Buffer): Generator<LogRecord> {
+    const isFirst = kind === pieceKinds.full || kind === pieceKinds.first;
+    if (isFirst ? this.begun !== undefined : this.begun === undefined) {
+      yield { kind: 'bad', offset: this.begun ?? offset };
+      if (!isFirst) return;
+      this.forget();
+    }
+    this.begun ??= offset;
+    this.pieces.push(piece);
+    if (kind !== pieceKinds.full && kind !== pieceKinds.last) return;
+    const bytes = Buffer.concat(this.pieces);
+    const begun = this.begun;
+    this.forget();
+    yield { kind: 'whole', offset: begun, bytes };
+  }
+
+  private forget(): void {
+    this.pieces = [];
+    this.begun = undefined;
+  }
+}
