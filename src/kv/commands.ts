@@ -407,6 +407,8 @@ export const kvLimits = {
   transactionBytesMax: 2 * 1_048_576,
   /** Keys and values that one transaction may read, for its compares and its steps together, bytes. */
   transactionReadBytesMax: 2 * 1_048_576,
+  /** How often the compares and steps of one transaction may use a key, over all of its keys. */
+  transactionKeyUsesMax: 30_000,
   /** Spans that one transaction compares, reads or deletes. */
   transactionRangesMax: 256,
   /** What a key that says when it was written has behind its prefix. */

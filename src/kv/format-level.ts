@@ -19,9 +19,10 @@ export type LevelledKind = ClientOperation['kind'] | LaterPart | Exclude<Command
  * `principal`: what the leader adds to a command. Below its level it adds none, and refuses nothing.
  * `sessionSlot`: what a session is given when it is opened, and commands that name it by that.
  * `deadlinePages`: how the deadlines of leases that are kept are stored.
+ * `distinctKeys`: a key counts once towards the limit of a transaction, however often it is used.
  */
 export type CommandLevels = Readonly<
-  Record<LevelledKind | 'principal' | 'sessionSlot' | 'deadlinePages', number>
+  Record<LevelledKind | 'principal' | 'sessionSlot' | 'deadlinePages' | 'distinctKeys', number>
 >;
 
 /** The levels that this software reads and writes. */
@@ -49,6 +50,7 @@ export const commandLevels: CommandLevels = {
   principal: 4,
   sessionSlot: 6,
   deadlinePages: 6,
+  distinctKeys: 7,
   raiseRevision: 7,
   expireTables: 1,
   raiseFormat: 1,

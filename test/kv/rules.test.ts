@@ -80,7 +80,7 @@ describe('operations', () => {
   });
 
   it('have a level each, as the commands of leaders have, none above what this software knows', () => {
-    const laterParts = ['putWithLease', 'guard', 'principal', 'sessionSlot', 'deadlinePages'];
+    const laterParts = ['putWithLease', 'guard', 'principal', 'sessionSlot', 'deadlinePages', 'distinctKeys'];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());
     expect(Math.max(...Object.values(commandLevels))).toBeLessThanOrEqual(formatLevels.max);

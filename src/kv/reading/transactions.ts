@@ -17,6 +17,7 @@ import {
   type TransactionOperation,
 } from '../commands.js';
 import { numberHolds, valueHolds } from '../operations/transactions/compare.js';
+import { KeyCount } from '../operations/transactions/key-count.js';
 import { stampedBy } from '../operations/transactions/stamps.js';
 import { isSpan, isWithin, stepsOn, type PlainStep } from '../operations/transactions/walk.js';
 import type { RangePage, RangeQuery } from './pages.js';
@@ -57,7 +58,8 @@ export function* readTransaction(
   revision: Revision,
   readNow: ReadNow,
 ): Reading<{ readonly path: ByteString; readonly results: StepResult[] }> {
-  const reader = new Reader(readNow, new Budget());
+  const budget = new Budget();
+  const reader = new Reader(readNow, budget);
   let path = '';
   const reach = function* ({ compare, success, failure }: TransactionOperation): Reading<void> {
     let holds = true;
@@ -69,6 +71,7 @@ export function* readTransaction(
     for (const step of holds ? success : failure) if (step.kind === 'transaction') yield* reach(step);
   };
   yield* reach(operation);
+  budget.isReturning = true;
   const results = yield* new Results(revision, revision, reader).of(stepsOn(operation, path));
   return { path, results };
 }
@@ -94,15 +97,18 @@ type Selection = Omit<RangeStep, 'kind'>;
 
 /** What a transaction may read that nobody has looked at before. */
 class Budget {
-  private keys = 0;
+  private readonly count = new KeyCount(true);
+  /** The compares are done: what is read from here on goes into the response. */
+  isReturning = false;
   private bytes = 0;
 
   spend(record: KeyRecord): void {
-    this.keys++;
+    this.count.use(record.key);
+    if (this.isReturning) this.count.returns(1);
     this.bytes += record.key.length + record.value.length;
-    const { commandKeysMax, transactionReadBytesMax } = kvLimits;
-    if (this.keys <= commandKeysMax && this.bytes <= transactionReadBytesMax) return;
-    const limits = `${commandKeysMax} keys and ${transactionReadBytesMax} bytes`;
+    const { commandKeysMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
+    if (!this.count.isOver && this.bytes <= transactionReadBytesMax) return;
+    const limits = `${commandKeysMax} keys, ${transactionKeyUsesMax} uses of keys and ${transactionReadBytesMax} bytes`;
     throw new KvorumError('TOO_LARGE', `the transaction reads more than its limits of ${limits}; read less`);
   }
 }

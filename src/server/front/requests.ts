@@ -327,13 +327,14 @@ function checkSense(operation: ClientOperation): void {
 }
 
 function tooLarge({ operation }: ClientCommand, count: number): string {
-  const { commandKeysMax, commandBytesMax, transactionReadBytesMax } = kvLimits;
+  const { commandKeysMax, commandBytesMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
   const keys = `${commandKeysMax} keys and ${commandBytesMax} bytes of keys`;
   if (operation.kind !== 'transaction') {
     return `the command touches ${count} keys or more, the limit is ${keys}; delete in smaller ranges`;
   }
-  const read = `${transactionReadBytesMax} bytes that it reads`;
-  return `the transaction touches ${count} keys or more; its limits are ${keys}, and ${read}; do it in parts`;
+  const uses = `${transactionKeyUsesMax} uses of keys`;
+  const read = `${commandKeysMax} entries and ${transactionReadBytesMax} bytes that it reads`;
+  return `the transaction touches ${count} keys or more; its limits are ${keys}, ${uses}, and ${read}; do it in parts`;
 }
 
 /** The lease that an operation was refused for. */

@@ -26,6 +26,7 @@ import { existingOf } from '../keys/condition.js';
 import { RangeLoad, type RangeLoadPlan } from '../keys/range-load.js';
 import type { Load, Needed } from '../load.js';
 import { numberHolds, valueHolds } from './compare.js';
+import type { KeyCount } from './key-count.js';
 import { mutated } from './mutations.js';
 import { RecentWrites } from './recent-writes.js';
 import { stampedKey } from './stamps.js';
@@ -84,7 +85,7 @@ export class Plan implements Load {
   private way = '';
   /** A span that is compared or deleted is larger than a command may touch. */
   private isOver = false;
-  private keysSeen = 0;
+  private readonly count: KeyCount;
   private bytesRead = 0;
   private turnKeys = 0;
   private waitsFor: StoreRange | undefined;
@@ -97,7 +98,9 @@ export class Plan implements Load {
     state: { readonly revision: Revision; readonly compactedRevision: Revision },
     operation: TransactionOperation,
     principal: PrincipalName | undefined,
+    count: KeyCount,
   ) {
+    this.count = count;
     this.layers = layers;
     this.leases = leases;
     this.principal = principal;
@@ -114,13 +117,12 @@ export class Plan implements Load {
 
   /** Keys looked at so far, on either way. */
   get keys(): number {
-    return this.keysSeen;
+    return this.count.keys;
   }
 
   /** It looks at more than one command may: nothing of it is done. */
   get isTooLarge(): boolean {
-    const { commandKeysMax, transactionReadBytesMax } = kvLimits;
-    return this.isOver || this.keysSeen > commandKeysMax || this.bytesRead > transactionReadBytesMax;
+    return this.isOver || this.count.isOver || this.bytesRead > kvLimits.transactionReadBytesMax;
   }
 
   /** A step on the way taken cannot be done: nothing of the transaction is. */
@@ -199,7 +201,7 @@ export class Plan implements Load {
   private *take(step: PlainStep): Generator<Needed, void, void> {
     switch (step.kind) {
       case 'put':
-        this.keysSeen++;
+        this.count.use(step.key);
         this.attach(step.key, step.leaseId);
         this.writes.push(step);
         this.putBytes.set(step.key, step.key.length + step.value.length);
@@ -209,7 +211,8 @@ export class Plan implements Load {
         return;
       case 'putStamped': {
         const { prefix, value, leaseId = 0 } = step;
-        this.keysSeen++;
+        this.count.use(undefined);
+        this.count.returns(1);
         this.attach(prefix, step.leaseId);
         this.stamped.set(this.writes.length, { prefix, value, leaseId, place: this.steps });
         this.writes.push({ key: prefix, value });
@@ -217,7 +220,7 @@ export class Plan implements Load {
         return;
       }
       case 'delete':
-        this.keysSeen++;
+        this.count.use(step.key);
         this.writes.push({ key: step.key, value: undefined });
         return;
       case 'deleteRange':
@@ -226,6 +229,7 @@ export class Plan implements Load {
         return;
       case 'get': {
         const head = existingOf(yield* this.head(step.key));
+        this.count.returns(1);
         this.bytesRead += this.putBytes.get(step.key) ?? step.key.length + (head?.valueBytes ?? 0);
         return;
       }
@@ -258,6 +262,7 @@ export class Plan implements Load {
     this.writes.push({ key, value, leaseId: head?.leaseId ?? 0 });
     this.putBytes.set(key, key.length + value.length);
     // It is told what it has become.
+    this.count.returns(1);
     this.bytesRead += key.length + value.length;
   }
 
@@ -295,17 +300,18 @@ export class Plan implements Load {
     const deleted = own.filter(({ value }) => value === undefined);
     const keysMax = Math.min(step.limit + deleted.length, kvLimits.commandKeysMax);
     const { found } = yield* this.load(step, { keysMax, reverse: step.reverse });
+    this.count.returns(Math.min(step.limit, found.length + own.length));
     for (const { key, head } of found.slice(0, keysMax)) {
       this.bytesRead += key.length + (step.keysOnly ? 0 : head.valueBytes);
     }
     for (const { key, value } of own) {
-      this.keysSeen++;
+      this.count.use(key);
       this.bytesRead += key.length + (value?.length ?? 0);
     }
   }
 
   private *head(key: ByteString): Generator<Needed, Head | undefined, void> {
-    this.keysSeen++;
+    this.count.use(key);
     yield* this.lookUp();
     return this.layers.head(key);
   }
@@ -326,7 +332,7 @@ export class Plan implements Load {
   private *load(span: KeySpan, plan: RangeLoadPlan): Generator<Needed, RangeLoad, void> {
     const load = new RangeLoad(this.layers, span, plan);
     yield* this.fetch(load);
-    this.keysSeen += load.found.length;
+    for (const { key } of load.found) this.count.use(key);
     return load;
   }
 

@@ -5,6 +5,7 @@ import { assert } from '../../../base/assert.js';
 import type { TransactionOperation } from '../../commands.js';
 import { existingOf } from '../keys/condition.js';
 import type { OperationRule } from '../rule.js';
+import { KeyCount } from './key-count.js';
 import { Plan } from './plan.js';
 import { allSteps, visitTransaction, writesValue } from './walk.js';
 
@@ -21,8 +22,9 @@ export const transaction: OperationRule<TransactionOperation> = {
 
   touches: visitTransaction,
 
-  needs({ layers, change, tables }, run, operation) {
-    run.load ??= new Plan(layers, tables.leases, change, operation, run.principal);
+  needs({ layers, change, tables, software }, run, operation) {
+    const isDistinct = software.commandLevels.distinctKeys <= run.formatLevel;
+    run.load ??= new Plan(layers, tables.leases, change, operation, run.principal, new KeyCount(isDistinct));
     return run.load.needs();
   },
 
