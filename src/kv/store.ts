@@ -55,25 +55,31 @@ export function pageWithin(records: readonly StoreRecord[], bytesMax = Infinity)
 }
 
 /**
- * The store as it was when the view was opened, whatever is written since. Open views cost the store space
- * for what they still show: open few, and close each.
+ * The store at one applied index, for backups and snapshots (pinned-view.ts). An open view keeps compacted
+ * history on disk: open few, and close each.
  */
 export interface StoreView {
-  /** As `OrderedStore.getSync`. Throws once the view or its store is closed. */
-  getSync(key: ByteString): Uint8Array | undefined;
-  /** As `OrderedStore.fetchRange`. With an error once the view or its store is closed. */
+  /** The value in the store now, which may be newer than the view. Throws once the view has ended. */
+  getLatest(key: ByteString): Uint8Array | undefined;
+  /**
+   * Reads the metadata or a table as it was at the view's index, or history. History also has the versions
+   * written since, so the range must end at the view's revision. Fails once the view is closed or has expired.
+   */
   fetchRange(
     range: StoreRange,
     done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
   ): void;
-  /** Ends the view; a fetch under way is still answered. Idempotent. */
+  /** Idempotent. */
   close(): void;
 }
 
 export interface OrderedStore {
   /** The value, or `undefined`. Synchronous: a few microseconds. */
   getSync(key: ByteString): Uint8Array | undefined;
-  /** Records of a range as the store was when this was called (a batch under way may be in or not). */
+  /**
+   * Records of a range as the store was when this was called (a batch under way may be in or not). Batches
+   * and fetches may wait for each other, so keep ranges short.
+   */
   fetchRange(
     range: StoreRange,
     done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
@@ -93,11 +99,6 @@ export interface OrderedStore {
    */
   writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited?: boolean): void;
   /**
-   * The store as it is now (a batch under way is in as a whole or not at all, but for its history). Throws
-   * when it is closed.
-   */
-  openView(): StoreView;
-  /**
    * The disk is low: starts to free the space of everything that was deleted, however little. Cheap when
    * there is nothing to free. Absent from stores whose deletions free their space at once.
    */
@@ -106,10 +107,15 @@ export interface OrderedStore {
 
 /** A store that its owner closes. */
 export interface OpenStore extends OrderedStore {
+  /**
+   * True if an older release has opened the store, so that google/leveldb#320 may affect its files. Only range
+   * reads can be trusted then, and only after a check against the hashes (server/life/store-rebuild.ts).
+   */
+  readonly needsRebuild?: boolean;
   /** Bytes of its files when they were last measured. */
   bytesOnDisk(): number;
   /**
-   * Ends open views, waits for what is under way, then releases the files. Nothing may be asked of the store
+   * Waits for what is under way, then releases the files. Nothing may be asked of the store
    * after this call.
    */
   close(done: Done): void;

@@ -4,7 +4,7 @@
 // either.
 
 import type { Disk, DiskFile, Done, NetworkHandler, NodeTimers } from '../base/env.js';
-import type { OpenStore, Stores, StoreView } from '../kv/store.js';
+import type { OpenStore, Stores } from '../kv/store.js';
 
 /** Runs a piece of work, unless the node has ended; stops the node when it throws. */
 export type Contain = (run: () => void) => void;
@@ -49,18 +49,10 @@ function containStore(store: OpenStore, contain: Contain): OpenStore {
     fetchMany: (keys, done) => store.fetchMany(keys, contained(contain, done)),
     writeBatch: (operations, done, isAwaited) =>
       store.writeBatch(operations, contained(contain, done), isAwaited),
-    openView: () => containView(store.openView(), contain),
+    needsRebuild: store.needsRebuild === true,
     reclaimSpace: (freeBytes) => store.reclaimSpace?.(freeBytes),
     bytesOnDisk: () => store.bytesOnDisk(),
     close: (done) => store.close(contained(contain, done)),
-  };
-}
-
-function containView(view: StoreView, contain: Contain): StoreView {
-  return {
-    getSync: (key) => view.getSync(key),
-    fetchRange: (range, done) => view.fetchRange(range, contained(contain, done)),
-    close: () => view.close(),
   };
 }
 

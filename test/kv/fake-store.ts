@@ -63,11 +63,12 @@ export class FakeStore implements OrderedStore {
     this.tasks.push(() => this.batch?.());
   }
 
+  /** A copy, so that tests of a view's readers need no `StoreWriter`. */
   openView(): StoreView {
     const copy = new FakeStore();
     copy.records = new Map(this.records);
     return {
-      getSync: (key) => copy.records.get(key),
+      getLatest: (key) => copy.records.get(key),
       fetchRange: (range, done) => {
         copy.fetchRange(range, done);
         this.tasks.push(() => copy.drain());

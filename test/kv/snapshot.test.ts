@@ -469,7 +469,7 @@ describe('the reader', () => {
     const view = bench.store.openView();
     const reader = new SnapshotReader(
       {
-        getSync: (key) => view.getSync(key),
+        getLatest: (key) => view.getLatest(key),
         fetchRange: (range, done) => {
           pages++;
           view.fetchRange(range, done);

@@ -51,7 +51,6 @@ class World {
         nodeId: 'n1',
         formation: { clusterId: 'c', members: [], formatLevel: 4 },
         fail: (error) => void this.failures.push(error),
-        store: bench.store,
         stateMachine: bench.machine,
       },
       {
@@ -61,7 +60,7 @@ class World {
           return () => (this.asked = this.asked.filter((other) => other !== ask));
         },
       },
-      { hasten: () => void this.hastened++ },
+      { hasten: () => void this.hastened++, openView: () => bench.store.openView() },
     );
   }
 

@@ -243,7 +243,7 @@ describe('a sending ends without success', () => {
       const error = new KvorumError(code, 'a block is bad');
       store.openView = () => ({
         close: () => undefined,
-        getSync: (key) => view.getSync(key),
+        getLatest: (key) => view.getLatest(key),
         fetchRange: (range, done) =>
           view.fetchRange(range, (failure, records) => {
             if (range.start.startsWith('V')) done(error, []);

@@ -123,7 +123,6 @@ export class MemoryStores implements Stores {
       getSync: (key) => store.getSync(key),
       fetchRange: (range, done) => store.fetchRange(range, done),
       fetchMany: (keys, done) => store.fetchMany(keys, done),
-      openView: () => store.openView(),
       bytesOnDisk: () => store.bytesOnDisk(),
       writeBatch: (operations, done) => {
         const error = this.batchError;

@@ -36,11 +36,6 @@ function heldWriter(): {
     fetchRange: (_range, done) => done(undefined, []),
     fetchMany: (_keys, done) => done(undefined, []),
     writeBatch: (_operations, done) => batches.push(done),
-    openView: () => ({
-      getSync: () => undefined,
-      fetchRange: (_range, done) => done(undefined, []),
-      close: () => undefined,
-    }),
   };
   const stateMachine = machineOf(store);
   stateMachine.load(() => undefined);

@@ -70,12 +70,13 @@ export class MemoryStore implements OpenStore {
     });
   }
 
+  /** A copy, so that tests of a view's readers need no `StoreWriter`. */
   openView(): StoreView {
     assert(!this.closed, 'the store is closed');
     const copy = new MemoryStore(this.defer, this.snapshot());
     let isClosed = false;
     return {
-      getSync: (key) => {
+      getLatest: (key) => {
         assert(!isClosed && !this.closed, 'the view is closed');
         return copy.getSync(key);
       },

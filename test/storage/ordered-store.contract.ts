@@ -3,14 +3,7 @@
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ByteString } from '../../src/base/bytes.js';
-import type {
-  OpenStore,
-  OrderedStore,
-  StoreOperation,
-  StoreRange,
-  StoreRecord,
-  StoreView,
-} from '../../src/kv/store.js';
+import type { OpenStore, OrderedStore, StoreOperation, StoreRange, StoreRecord } from '../../src/kv/store.js';
 
 export interface StoreUnderTest {
   readonly store: OpenStore;
@@ -37,7 +30,7 @@ export function close(store: OpenStore): Promise<void> {
   });
 }
 
-function range(store: StoreView | OrderedStore, wanted: StoreRange): Promise<readonly StoreRecord[]> {
+function range(store: OrderedStore, wanted: StoreRange): Promise<readonly StoreRecord[]> {
   return new Promise((resolve, reject) => {
     store.fetchRange(wanted, (error, records) => (error === undefined ? resolve(records) : reject(error)));
   });
@@ -60,8 +53,6 @@ const put = (key: ByteString, text: string): StoreOperation => ({
 const remove = (key: ByteString): StoreOperation => ({ type: 'delete', key });
 const texts = (records: readonly StoreRecord[]): string[] =>
   records.map(({ key, value }) => `${key}=${Buffer.from(value).toString('latin1')}`);
-const textOf = (value: Uint8Array | undefined): string | undefined =>
-  value === undefined ? undefined : Buffer.from(value).toString('latin1');
 const all = { start: '', end: '\xff\xff\xff\xff', limit: 1_000, reverse: false };
 
 const byteString = fc
@@ -176,26 +167,6 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       expect(texts(await range(store, all))).toEqual(['\x80=2']);
     });
 
-    it('keeps a view as it was when it was opened', async () => {
-      await write(store, [put('a', '1'), put('b', '1')]);
-      const first = store.openView();
-      await write(store, [put('a', '2'), remove('b'), put('c', '2')]);
-      const second = store.openView();
-      await write(store, [put('a', '3'), put('d', '3')]);
-      expect(texts(await range(first, all))).toEqual(['a=1', 'b=1']);
-      expect(texts(await range(second, all))).toEqual(['a=2', 'c=2']);
-      expect(texts(await range(second, { ...all, limit: 1, reverse: true }))).toEqual(['c=2']);
-      expect(['a', 'b', 'c'].map((key) => textOf(first.getSync(key)))).toEqual(['1', '1', undefined]);
-      expect(['a', 'b', 'c'].map((key) => textOf(second.getSync(key)))).toEqual(['2', undefined, '2']);
-      first.close();
-      first.close();
-      expect(() => first.getSync('a')).toThrow();
-      expect(texts(await range(second, all))).toEqual(['a=2', 'c=2']);
-      await expect(range(first, all)).rejects.toThrow();
-      expect(texts(await range(store, all))).toEqual(['a=3', 'c=2', 'd=3']);
-      second.close();
-    });
-
     it('gives history in pages of bounded bytes, and removes it', async () => {
       const names = Array.from({ length: 60 }, (_, i) => `V/${String(i).padStart(3, '0')}`);
       await write(
@@ -216,23 +187,6 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       expect(left.map(({ key }) => key)).toEqual(names.filter((_, i) => i % 2 === 0));
       store = await subject.reopen();
       expect(await range(store, { ...all, start: 'V/', end: 'V0' })).toHaveLength(30);
-    });
-
-    it('answers what a view was asked before it was closed', async () => {
-      await write(store, [put('a', '1')]);
-      const view = store.openView();
-      const reading = range(view, all);
-      view.close();
-      expect(texts(await reading)).toEqual(['a=1']);
-    });
-
-    it('closes with views open, and nothing can be read of them then', async () => {
-      await write(store, [put('a', '1')]);
-      const view = store.openView();
-      store = await subject.reopen();
-      await expect(range(view, all)).rejects.toThrow();
-      view.close();
-      expect(texts(await range(store, all))).toEqual(['a=1']);
     });
 
     it('agrees with a sorted map', async () => {

@@ -134,6 +134,7 @@ export const appliedKey: ByteString = 'M/applied';
 export const stagingKey: ByteString = 'M/staging';
 export const removalKey: ByteString = 'M/removal';
 
+export const metadataPrefix = 'M/';
 export const livePrefix = 'L/';
 export const tombstonePrefix = 'T/';
 export const versionPrefix: HistoryPrefix = 'V/';

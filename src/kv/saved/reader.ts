@@ -5,22 +5,21 @@
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { failureOf } from '../records/failure.js';
+import { recordKinds } from '../records/kinds.js';
 import {
-  decodeLive,
   folderRange,
   historyPage,
-  liveKey,
   momentPrefix,
-  placeOf,
   type AppliedRecord,
   type HistoryPlace,
   type RemovalRecord,
+  type Version,
 } from '../records/schema.js';
-import { decodeVersion } from '../records/version-record.js';
 import { readViewState } from '../snapshot/reader.js';
 import { hashHex } from '../state-hash.js';
 import type { StoreRecord, StoreView } from '../store.js';
 import { momentRecord } from '../tables/moments.js';
+import { CurrentVersions } from './current-versions.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
@@ -28,10 +27,17 @@ import type { SavedPart, SavedVersion } from './types.js';
 const currentPageRecords = 256;
 const momentPageRecords = 1_024;
 
+/** The tables that a `SavedReader` needs in its view. */
+export const savedTables: readonly ByteString[] = [momentPrefix];
+
+type PartRead = (error: Error | undefined, part: SavedPart | undefined) => void;
+
 export class SavedReader {
   private readonly view: StoreView;
   private readonly currentOnly: boolean;
   private revision: number | undefined;
+  /** Set once the revision is known, if only current versions are wanted. */
+  private current: CurrentVersions | undefined;
   private part: SavedPart['kind'] | 'over' = 'versions';
   private place: HistoryPlace = { revision: 0, sub: 0 };
   private lastMoment: ByteString = '';
@@ -47,12 +53,13 @@ export class SavedReader {
     readViewState(this.view, (error, found) => {
       if (found === undefined) return done(error, undefined);
       this.revision = found.applied.revision;
+      if (this.currentOnly) this.current = new CurrentVersions(this.view, this.revision);
       done(undefined, stateOf(found.applied, found.removal, this.currentOnly));
     });
   }
 
   /** The next part, which may be empty; `undefined`: there is no more. Errors as of `readState`. */
-  next(done: (error: Error | undefined, part: SavedPart | undefined) => void): void {
+  next(done: PartRead): void {
     const { part, revision, view } = this;
     assert(revision !== undefined && part !== 'over', 'a view is read before its state, or after its end');
     const range =
@@ -62,9 +69,10 @@ export class SavedReader {
     const limit = this.currentOnly ? currentPageRecords : range.limit;
     view.fetchRange({ ...range, limit }, (error, records) => {
       if (error !== undefined) return done(error, undefined);
+      if (part === 'versions') return this.readVersions(records, done);
       let found: SavedPart | undefined;
       const failure = failureOf(() => {
-        found = part === 'versions' ? this.versionsOf(records) : this.momentsOf(records);
+        found = this.momentsOf(records);
       });
       done(failure, found);
     });
@@ -74,26 +82,20 @@ export class SavedReader {
     this.view.close();
   }
 
-  private versionsOf(records: readonly StoreRecord[]): SavedPart | undefined {
-    if (records.length === 0) {
-      this.part = this.currentOnly ? 'over' : 'moments';
-      return this.currentOnly ? undefined : { kind: 'versions', versions: [] };
-    }
-    const versions: SavedVersion[] = [];
-    for (const { key: storeKey, value } of records) {
-      const place = placeOf(storeKey);
-      assert(place !== undefined, 'a record of history has no place in it');
-      this.place = place;
-      const version = decodeVersion(value, undefined, place.revision, place.sub);
-      if (!this.currentOnly || this.isCurrent(version.key, place)) versions.push(savedOf(version, place));
-    }
-    return { kind: 'versions', versions };
-  }
-
-  /** No revision writes a key twice. */
-  private isCurrent(key: ByteString, { revision }: HistoryPlace): boolean {
-    const live = this.view.getSync(liveKey(key));
-    return live !== undefined && decodeLive(live, liveKey(key)).modRevision === revision;
+  private readVersions(records: readonly StoreRecord[], done: PartRead): void {
+    let versions: Version[] = [];
+    const failure = failureOf(() => {
+      versions = records.map(({ key, value }) => recordKinds.version.decode(key, value));
+    });
+    if (failure !== undefined) return done(failure, undefined);
+    const last = versions.at(-1);
+    if (last === undefined) this.part = this.currentOnly ? 'over' : 'moments';
+    else this.place = { revision: last.modRevision, sub: last.sub };
+    if (this.part === 'over') return done(undefined, undefined);
+    const deliver = (error: Error | undefined, kept: readonly Version[]): void =>
+      done(error, error === undefined ? { kind: 'versions', versions: kept.map(savedOf) } : undefined);
+    if (this.current === undefined) deliver(undefined, versions);
+    else this.current.select(versions, deliver);
   }
 
   private momentsOf(records: readonly StoreRecord[]): SavedPart | undefined {
@@ -125,9 +127,7 @@ function stateOf(applied: AppliedRecord, removal: RemovalRecord, currentOnly: bo
 }
 
 /** Field by field: this is made for every record that is saved. */
-function savedOf(
-  { key, deleted, value, createRevision, version, leaseId }: Omit<SavedVersion, keyof HistoryPlace>,
-  { revision, sub }: HistoryPlace,
-): SavedVersion {
+function savedOf(found: Version): SavedVersion {
+  const { modRevision: revision, sub, key, deleted, value, createRevision, version, leaseId } = found;
   return { revision, sub, key, deleted, value, createRevision, version, leaseId };
 }

@@ -6,10 +6,9 @@ import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { BackupEncoder } from '../../backup/encoder.js';
 import type { BackupHeader } from '../../backup/header.js';
-import { SavedReader } from '../../kv/saved/reader.js';
+import { SavedReader, savedTables } from '../../kv/saved/reader.js';
 import type { SavedState } from '../../kv/saved/state.js';
 import type { StateMachine } from '../../kv/state-machine.js';
-import type { OrderedStore, StoreView } from '../../kv/store.js';
 import { decodeBackupRequest } from '../../wire/clients/backups.js';
 import type { StreamOut, StreamSource } from '../front/streams.js';
 import type { ReplicaContext } from '../replica/context.js';
@@ -18,11 +17,12 @@ import type { StoreWriter } from '../replica/store-writer.js';
 
 export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'formation' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
-  readonly store: Pick<OrderedStore, 'openView'>;
   readonly stateMachine: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex'>;
 }
 
-/** So many at once: the view that each reads keeps space from being given back. */
+type Writer = Pick<StoreWriter, 'hasten' | 'openView'>;
+
+/** Concurrent backups. Each one suspends the removal of compacted history. */
 const backupsMax = 2;
 /** Frames that wait to be taken while the next page is read. */
 const aheadFrames = 2;
@@ -31,15 +31,11 @@ const haltWords = 'the node is stopping, or replaces its data; begin the backup 
 export class Backups {
   private readonly context: BackupsContext;
   private readonly readPoints: Pick<ReadPoints, 'await'>;
-  private readonly writer: Pick<StoreWriter, 'hasten'>;
+  private readonly writer: Writer;
   private readonly open = new Set<OpenBackup>();
   private isHalted = false;
 
-  constructor(
-    context: BackupsContext,
-    readPoints: Pick<ReadPoints, 'await'>,
-    writer: Pick<StoreWriter, 'hasten'>,
-  ) {
+  constructor(context: BackupsContext, readPoints: Pick<ReadPoints, 'await'>, writer: Writer) {
     this.context = context;
     this.readPoints = readPoints;
     this.writer = writer;
@@ -54,9 +50,11 @@ export class Backups {
       throw new KvorumError('OVERLOADED', message, { details: { backupsMax } });
     }
     const name = clusterName ?? null;
-    const backup = new OpenBackup(this.context, { currentOnly, name }, out, () => this.open.delete(backup));
+    const backup = new OpenBackup(this.context, this.writer, { currentOnly, name }, out, () =>
+      this.open.delete(backup),
+    );
     this.open.add(backup);
-    backup.startAt(this.readPoints, this.writer);
+    backup.startAt(this.readPoints);
     return backup;
   }
 
@@ -80,6 +78,7 @@ interface Wanted {
 
 class OpenBackup implements StreamSource {
   private readonly context: BackupsContext;
+  private readonly writer: Writer;
   private readonly wanted: Wanted;
   private readonly out: StreamOut;
   private readonly closed: () => void;
@@ -94,7 +93,8 @@ class OpenBackup implements StreamSource {
   private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'over' = 'starting';
   private rest: TimerHandle | undefined;
 
-  constructor(context: BackupsContext, wanted: Wanted, out: StreamOut, closed: () => void) {
+  constructor(context: BackupsContext, writer: Writer, wanted: Wanted, out: StreamOut, closed: () => void) {
+    this.writer = writer;
     this.context = context;
     this.wanted = wanted;
     this.out = out;
@@ -102,11 +102,11 @@ class OpenBackup implements StreamSource {
   }
 
   /** Begins once the node has everything that was committed by now. */
-  startAt(readPoints: Pick<ReadPoints, 'await'>, writer: Pick<StoreWriter, 'hasten'>): void {
+  startAt(readPoints: Pick<ReadPoints, 'await'>): void {
     this.cancelStart = readPoints.await(() => {
       this.awaitedIndex = this.context.stateMachine.appliedIndex;
       this.storeGrew();
-      if (this.awaitedIndex !== undefined) writer.hasten();
+      if (this.awaitedIndex !== undefined) this.writer.hasten();
     });
   }
 
@@ -138,14 +138,7 @@ class OpenBackup implements StreamSource {
   }
 
   private begin(): void {
-    let view: StoreView;
-    try {
-      view = this.context.store.openView();
-    } catch (error) {
-      if (!KvorumError.is(error)) throw error;
-      return this.fail(error);
-    }
-    const reader = new SavedReader(view, this.wanted.currentOnly);
+    const reader = new SavedReader(this.writer.openView(savedTables), this.wanted.currentOnly);
     this.reader = reader;
     reader.readState((error, state) => {
       if (this.state === 'over') return;

@@ -9,7 +9,8 @@ import type { BackupHeader } from '../../backup/header.js';
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { SavedReader } from '../../kv/saved/reader.js';
+import { viewOfIdleStore } from '../../kv/pinned-view.js';
+import { SavedReader, savedTables } from '../../kv/saved/reader.js';
 import type { SavedState } from '../../kv/saved/state.js';
 import type { SavedPart } from '../../kv/saved/types.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
@@ -52,7 +53,7 @@ export async function openFolderBackup(options: FolderBackupOptions): Promise<Fo
     const { member, isBehind } = await copy.lock();
     const { opened, commitIndex } = await copy.applyAll();
     const { currentOnly } = options;
-    const reader = new SavedReader(opened.store.openView(), currentOnly);
+    const reader = new SavedReader(viewOfIdleStore(opened.store, savedTables), currentOnly);
     const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
     const state = defined(await readState(), 'the state of the store');
     const header: BackupHeader = {

@@ -6,7 +6,9 @@
 import type { Entropy, NodeId, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientCommand } from '../../kv/commands.js';
+import { tablePrefixes } from '../../kv/pinned-view.js';
 import type { AppliedConfiguration } from '../../kv/tables/configuration.js';
+import { tableKinds } from '../../kv/tables/index.js';
 import type { Contradiction } from '../../raft/io.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
@@ -400,7 +402,7 @@ export class Replica implements LoopSink {
   }
 
   private createSender(): SnapshotSender {
-    const { env, store, stateMachine, config, raft, loop, peers } = this.context;
+    const { env, stateMachine, config, raft, loop, peers } = this.context;
     const { clock, timers, report } = env;
     return new SnapshotSender({
       clock,
@@ -410,7 +412,7 @@ export class Replica implements LoopSink {
       // What comes after it must still be in the log, and be little: an entry takes longer than its history.
       viewEntriesMax: Math.max(1, Math.floor(config.snapshot.logEntriesMax / 64)),
       chunkBytesMax: config.snapshot.chunkBytes,
-      openView: () => store.openView(),
+      openView: () => this.writer.openView(tablePrefixes(tableKinds)),
       durableAppliedIndex: () => stateMachine.durableAppliedIndex,
       appliedIndex: () => stateMachine.appliedIndex,
       matchIndexOf: (peer) => raft.progress().find((progress) => progress.peer === peer)?.matchIndex ?? 0,
@@ -548,6 +550,7 @@ export class Replica implements LoopSink {
     this.freeSpace.check();
     if (this.raft.role === 'leader' && this.freeSpace.claimHandOver()) this.handOverForRoom();
     this.deadlines.check();
+    this.writer.checkPins(this.freeSpace.isDiskLow);
     this.writer.remove();
     this.retention.check();
     this.catchUp?.check();

@@ -1,12 +1,16 @@
 // Writes the applied state to the store in groups, off every answer's path: one batch at a time, each
 // ending with the applied record, so that the store is at any moment exactly the state at its applied
 // index. A rejected batch stops the node: what the store holds after that is nobody's to guess. In between it
-// removes what compaction has made superfluous, a little at a time.
+// removes what compaction has made superfluous, a little at a time, and pauses so that views can be
+// captured. Nothing is removed while a view is open.
 
+import type { ByteString } from '../../base/bytes.js';
 import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
+import type { StoreView } from '../../kv/store.js';
 import type { LogIndex } from '../../raft/types.js';
 import { backlogGroups, type NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
+import { HistoryPins } from './history-pins.js';
 
 /**
  * Between two removals others have twice as long as the last one took, and at least this: under full writes
@@ -14,6 +18,8 @@ import type { ReplicaContext } from './context.js';
  */
 const removalRestFactor = 2;
 const removalRestMsMin: Millis = 5;
+/** After the last view has closed, removal goes first for at most this long: back-to-back backups would starve it. */
+export const removalPriorityMs: Millis = 3_000;
 
 export interface StoreWriterContext extends Pick<ReplicaContext, 'stateMachine' | 'store' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
@@ -33,6 +39,8 @@ export interface StoreWriterHost {
 export class StoreWriter {
   private readonly context: StoreWriterContext;
   private readonly host: StoreWriterHost;
+  private readonly pins: HistoryPins;
+  /** A batch or the capture of a view is in progress. */
   private writing = false;
   private timer: TimerHandle | undefined;
   private halted = false;
@@ -40,6 +48,8 @@ export class StoreWriter {
   private afterDrain: (() => void) | undefined;
   /** What was gathered to be removed waits for the batch under way. */
   private hasGathered = false;
+  private isGathering = false;
+  private removalPriorityUntilMs: Millis = 0;
   private removalTimer: TimerHandle | undefined;
   private removalBeganMs: Millis = 0;
   /** Somebody waits until the store holds this entry. */
@@ -48,6 +58,10 @@ export class StoreWriter {
   constructor(context: StoreWriterContext, host: StoreWriterHost) {
     this.context = context;
     this.host = host;
+    const { store, env } = context;
+    this.pins = new HistoryPins(store, env.clock, () => {
+      this.removalPriorityUntilMs = env.clock.nowMs() + removalPriorityMs;
+    });
   }
 
   /** Whether applying must wait for the store to catch up. */
@@ -77,6 +91,21 @@ export class StoreWriter {
     this.noteApplied();
   }
 
+  /**
+   * A view of the store with at least what is durable now, and with the tables of these key prefixes. Its first
+   * read waits for a pause between two batches.
+   */
+  openView(tables: readonly ByteString[]): StoreView {
+    const view = this.pins.request(tables);
+    this.remove();
+    return view;
+  }
+
+  /** Expires the views that delay a removal for too long, or on a low disk. Called once per heartbeat. */
+  checkPins(isDiskLow: boolean): void {
+    if (this.isRemovalPending) this.pins.expireOverdue(isDiskLow);
+  }
+
   /** Writes everything applied so far, then calls `done`. Used once, when the node closes. */
   drain(done: () => void): void {
     this.isDraining = true;
@@ -91,20 +120,50 @@ export class StoreWriter {
     this.endRemovals();
   }
 
-  /** Begins to remove what compaction has made superfluous, if there is anything. */
+  /** Starts the work between groups that is due: capturing a view, or removing compacted history. */
   remove(): void {
     const { env, stateMachine } = this.context;
+    if (!this.writing) this.startBetweenGroups();
     if (this.isEnding || this.removalTimer !== undefined || !stateMachine.removal.isDue) return;
+    if (this.pins.isPinned) return;
     if (!this.host.mayRemove()) return;
     this.removalBeganMs = env.clock.nowMs();
+    this.isGathering = true;
     stateMachine.removal.gather((error) => {
+      this.isGathering = false;
       if (this.isEnding) return;
       if (error !== undefined) {
         this.context.fail(error);
         return;
       }
       this.hasGathered = true;
-      if (!this.writing) this.writeRemoval();
+      if (!this.writing) this.startBetweenGroups();
+    });
+  }
+
+  private get isRemovalPending(): boolean {
+    return this.isGathering || this.hasGathered || this.context.stateMachine.removal.isDue;
+  }
+
+  private get hasRemovalPriority(): boolean {
+    const isWithinPriority = this.context.env.clock.nowMs() < this.removalPriorityUntilMs;
+    return isWithinPriority && !this.pins.isPinned && this.isRemovalPending && this.host.mayRemove();
+  }
+
+  /** Returns false if there is nothing to start. No batch is in progress. */
+  private startBetweenGroups(): boolean {
+    if (this.isEnding) return false;
+    if (this.hasGathered && !this.pins.isPinned) this.writeRemoval();
+    else if (this.pins.hasRequests && !this.hasRemovalPriority) this.captureView();
+    else return false;
+    return true;
+  }
+
+  private captureView(): void {
+    this.writing = true;
+    this.pins.captureNext(() => {
+      this.writing = false;
+      if (!this.halted) this.goOn();
     });
   }
 
@@ -152,7 +211,10 @@ export class StoreWriter {
         return;
       }
       stateMachine.removal.written();
-      const restMs = removalRestFactor * (env.clock.nowMs() - this.removalBeganMs);
+      // No rest while a view waits for the removal.
+      const restMs = this.pins.hasRequests
+        ? 0
+        : removalRestFactor * (env.clock.nowMs() - this.removalBeganMs);
       if (!this.isEnding) {
         this.removalTimer = env.timers.set(Math.max(restMs, removalRestMsMin), () => {
           this.removalTimer = undefined;
@@ -166,8 +228,7 @@ export class StoreWriter {
   /** A batch has ended: what comes next? */
   private goOn(): void {
     if (this.isDraining) this.write();
-    else if (this.hasGathered) this.writeRemoval();
-    else if (this.isBehindApplied) this.noteApplied();
+    else if (!this.startBetweenGroups() && this.isBehindApplied) this.noteApplied();
     this.host.onProgress();
   }
 

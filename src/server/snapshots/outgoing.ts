@@ -49,7 +49,7 @@ export interface OutgoingOptions {
   readonly viewEntriesMax: number;
   /** Bytes of keys and values of one chunk, or one larger record. */
   readonly chunkBytesMax: number;
-  /** The store as it is now; throws when it is closed. */
+  /** A view with all tables and at least what is durable now. May throw a KvorumError. */
   openView(): StoreView;
   /** What the store holds durably; a view opened now shows this or more. */
   durableAppliedIndex(): number;

@@ -18,7 +18,7 @@ export interface SnapshotSenderOptions {
   readonly viewEntriesMax: number;
   /** Bytes of keys and values of one chunk, or one larger record. Default 200 KiB; 1 or more. */
   readonly chunkBytesMax?: number;
-  /** The store as it is now; throws a KvorumError when it is closed. */
+  /** A view with all tables and at least what is durable now. May throw a KvorumError. */
   openView(): StoreView;
   /** What the store holds durably; a view opened now shows this or more. */
   durableAppliedIndex(): number;

@@ -54,6 +54,10 @@ export class FreeSpace {
     });
   }
 
+  get isDiskLow(): boolean {
+    return this.disk.isLow;
+  }
+
   /** Looks at the disk when it is time to. Called once per heartbeat. */
   check(): void {
     this.disk.look();

@@ -7,28 +7,26 @@
 // their keys and never change, so LevelDB never has to merge them, as it would if each file had both. They
 // are durable before the rest of their batch is begun, and removed once the rest is durable that needs them
 // no more.
+//
+// No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts).
 
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Level } from 'level';
 import { assert } from '../../base/assert.js';
-import { toByteString, type ByteString } from '../../base/bytes.js';
+import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type {
-  HistoryPrefix,
-  OpenStore,
-  StoreOperation,
-  StoreRange,
-  StoreRecord,
-  StoreView,
-} from '../../kv/store.js';
+import type { HistoryPrefix, OpenStore, StoreOperation, StoreRange, StoreRecord } from '../../kv/store.js';
 import { folderInUse } from '../folder/folder-lock.js';
 import { findStoreDamage } from './check.js';
 import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncFolder } from '../disk/node-disk.js';
 import { Batch, lentKey, type Database } from './batch.js';
+import { renewGateMarker, wasAlwaysGated } from './gate-marker.js';
+import { GatedDatabase } from './gated-database.js';
+import { HistoryFrontier } from './history-frontier.js';
 import { beginOpening, endOpening } from './opening-note.js';
 import { Reclaimer } from './reclaimer.js';
 
@@ -73,13 +71,11 @@ interface Both<T> {
   readonly history: T;
 }
 
-/** An iterator over records. */
-interface Found {
-  nextv(count: number): Promise<[Buffer, Uint8Array][]>;
-  close(): Promise<void>;
+/** The open databases of a store, and what was found when they were opened. */
+interface Opened extends Both<Database> {
+  readonly frontier: HistoryFrontier;
+  readonly needsRebuild: boolean;
 }
-
-type Snapshots = Both<ReturnType<Database['snapshot']>>;
 
 /** Longest stretch of putting a batch together before other events are looked at. */
 const sliceMs = 2;
@@ -106,9 +102,9 @@ export async function openLevelStore(
   options: LevelStoreOptions = {},
 ): Promise<LevelStore> {
   const { descriptors = new Descriptors(), filesMax = storeFilesMax } = options;
-  let databases: Both<Database>;
+  let databases: Opened;
   try {
-    const open = (): Promise<Both<Database>> => openDatabases(directory, filesMax, descriptors);
+    const open = (): Promise<Opened> => openDatabases(directory, filesMax, descriptors);
     databases = await descriptors.promised(`open the store ${basename(directory)}`, open);
   } catch (error) {
     throw KvorumError.is(error) ? error : openError(directory, error);
@@ -118,11 +114,7 @@ export async function openLevelStore(
   return store;
 }
 
-async function openDatabases(
-  directory: string,
-  filesMax: number,
-  descriptors: Descriptors,
-): Promise<Both<Database>> {
+async function openDatabases(directory: string, filesMax: number, descriptors: Descriptors): Promise<Opened> {
   const historyDirectory = join(directory, historyFolder);
   const damage = (await findStoreDamage(directory)) ?? (await findHistoryDamage(directory, historyDirectory));
   if (damage !== undefined) throw damaged(directory, damage, undefined);
@@ -134,11 +126,16 @@ async function openDatabases(
       await syncedFolder(directory, descriptors);
     }
     const maxOpenFiles = Math.ceil(filesMax / 2);
+    const needsRebuild = !(await wasAlwaysGated(directory));
     // It keeps other processes out of both.
     const main = await openDatabase(directory, maxOpenFiles, writeBufferBytes.main);
+    let history: Database | undefined;
     try {
-      return { main, history: await openDatabase(historyDirectory, maxOpenFiles, writeBufferBytes.history) };
+      if (!needsRebuild) await renewGateMarker(directory);
+      history = await openDatabase(historyDirectory, maxOpenFiles, writeBufferBytes.history);
+      return { main, history, frontier: await HistoryFrontier.read(history), needsRebuild };
     } catch (error) {
+      await history?.close().catch(() => undefined);
       await main.close().catch(() => undefined);
       throw error;
     }
@@ -166,9 +163,12 @@ async function findHistoryDamage(directory: string, historyDirectory: string): P
 }
 
 export class LevelStore implements OpenStore {
+  readonly needsRebuild: boolean;
   readonly reclaimer: Reclaimer;
   private readonly directory: string;
   private readonly databases: Both<Database>;
+  private readonly gated: Both<GatedDatabase>;
+  private readonly frontier: HistoryFrontier;
   private readonly descriptors: Descriptors;
   private readonly batches: Both<Batch> & { readonly removals: Batch };
   private writing = false;
@@ -177,10 +177,13 @@ export class LevelStore implements OpenStore {
   private measuredBytes = 0;
   private readonly measuring: NodeJS.Timeout;
 
-  constructor(directory: string, databases: Both<Database>, descriptors: Descriptors) {
+  constructor(directory: string, databases: Opened, descriptors: Descriptors) {
     this.directory = directory;
     this.databases = databases;
+    this.needsRebuild = databases.needsRebuild;
+    this.frontier = databases.frontier;
     const { main, history } = databases;
+    this.gated = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
     this.batches = { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
     this.descriptors = descriptors;
     this.reclaimer = new Reclaimer(main, history);
@@ -191,7 +194,7 @@ export class LevelStore implements OpenStore {
     try {
       return this.databaseOf(key).getSync(lentKey(key));
     } catch (error) {
-      if (isOutOfDescriptors(error)) return this.getAgain(key, {});
+      if (isOutOfDescriptors(error)) return this.getAgain(key);
       throw this.failed('read of', error);
     }
   }
@@ -200,18 +203,11 @@ export class LevelStore implements OpenStore {
     range: StoreRange,
     done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
   ): void {
-    let snapshots: Snapshots;
-    try {
-      // Of its own: what is read again must be what was to be read at first.
-      snapshots = this.openSnapshots();
-    } catch (error) {
-      setImmediate(() => done(error as Error, []));
-      return;
-    }
-    this.fetchFrom(snapshots, range, (error, records) => {
-      closeSnapshots(snapshots);
-      done(error, records);
-    });
+    settle(
+      this.retried('read from the store', () => this.readRange(range)),
+      (records) => done(undefined, records),
+      (error) => done(this.failed('range read of', error), []),
+    );
   }
 
   fetchMany(
@@ -243,15 +239,6 @@ export class LevelStore implements OpenStore {
       () => finish(undefined),
       finish,
     );
-  }
-
-  openView(): StoreView {
-    const snapshots = this.openSnapshots();
-    return {
-      getSync: (key) => this.getFrom(snapshots, key),
-      fetchRange: (range, done) => this.fetchFrom(snapshots, range, done),
-      close: () => closeSnapshots(snapshots),
-    };
   }
 
   reclaimSpace(freeBytes: number): void {
@@ -291,56 +278,18 @@ export class LevelStore implements OpenStore {
     return isOfHistory(key) ? this.databases.history : this.databases.main;
   }
 
-  private openSnapshots(): Snapshots {
-    const { main, history } = this.databases;
-    try {
-      // In this order: whatever the main one tells of is in the history that is looked at after it.
-      return { main: main.snapshot(), history: history.snapshot() };
-    } catch (error) {
-      throw this.failed('view of', error);
-    }
-  }
-
-  private fetchFrom(
-    snapshots: Snapshots,
-    range: StoreRange,
-    done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
-  ): void {
-    settle(
-      this.retried('read from the store', () => this.readRange(snapshots, range)),
-      (records) => done(undefined, records),
-      (error) => done(this.failed('range read of', error), []),
+  private async readRange(range: StoreRange): Promise<StoreRecord[]> {
+    const parts = partsOf(range).map(({ name, start, end }) =>
+      this.gated[name].range({ ...range, start, end }),
     );
-  }
-
-  private async readRange(snapshots: Snapshots, range: StoreRange): Promise<StoreRecord[]> {
-    // All at once: whoever closes its view is still answered what it has asked.
-    const parts = partsOf(range).map(({ name, start, end }) => {
-      const within = { gte: Buffer.from(start, 'latin1'), lt: Buffer.from(end, 'latin1') };
-      const { limit, reverse, bytesMax } = range;
-      const highWaterMarkBytes = bytesMax ?? aheadBytes;
-      const options = { ...within, limit, reverse, highWaterMarkBytes, snapshot: snapshots[name] };
-      const found = this.databases[name].iterator(options);
-      return bytesMax === undefined ? found.all() : upTo(bytesMax, found);
-    });
-    const found = (await Promise.all(parts)).flat().slice(0, range.limit);
-    return found.map(([key, value]) => ({ key: toByteString(key), value }));
+    return (await Promise.all(parts)).flat().slice(0, range.limit);
   }
 
   private async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
-    const { main, history } = this.databases;
-    const read = async (
-      database: Database,
-      chosen: readonly ByteString[],
-    ): Promise<(Uint8Array | undefined)[]> =>
-      chosen.length === 0 ? [] : await database.getMany(chosen.map((key) => Buffer.from(key, 'latin1')));
-    // In this order, as in `openSnapshots`.
-    const others = await read(
-      main,
-      keys.filter((key) => !isOfHistory(key)),
-    );
+    // In this order: the history that is read afterwards has every version that a main record refers to.
+    const others = await this.gated.main.getMany(keys.filter((key) => !isOfHistory(key)));
     if (others.length === keys.length) return others;
-    const versions = await read(history, keys.filter(isOfHistory));
+    const versions = await this.gated.history.getMany(keys.filter(isOfHistory));
     let nextOther = 0;
     let nextVersion = 0;
     return keys.map((key) => (isOfHistory(key) ? versions[nextVersion++] : others[nextOther++]));
@@ -352,6 +301,9 @@ export class LevelStore implements OpenStore {
     // A try before this one may have ended half way.
     for (const each of [batch, piece, removals]) each.clear();
     let hasHistory = false;
+    let overwritesHistory = false;
+    const writePiece = (): Promise<void> =>
+      overwritesHistory ? this.gated.history.write(piece) : piece.write();
     let count = 0;
     const beganMs = performance.now();
     let sliceBeganMs = beganMs;
@@ -367,35 +319,28 @@ export class LevelStore implements OpenStore {
       }
       if (operation.type === 'delete') {
         removals.add(operation);
+        const frontierRecord = this.frontier.recordOfDeletion(operation.key);
+        if (frontierRecord !== undefined) removals.add(frontierRecord);
         this.reclaimer.noteDeletion(operation.key);
         continue;
       }
       hasHistory = true;
+      if (!this.frontier.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
-      if (piece.bytes >= pieceBytes) await piece.write();
+      if (piece.bytes >= pieceBytes) await writePiece();
     }
-    await piece.write();
+    await writePiece();
     if (hasHistory) await syncedFolder(join(this.directory, historyFolder), this.descriptors);
-    await batch.write();
+    await this.gated.main.write(batch);
     await syncedFolder(this.directory, this.descriptors);
     if (removals.bytes === 0) return;
-    await removals.write();
+    await this.gated.history.write(removals);
     await syncedFolder(join(this.directory, historyFolder), this.descriptors);
     this.reclaimer.deletionsWritten();
   }
 
-  private getFrom(snapshots: Snapshots, key: ByteString): Uint8Array | undefined {
-    const options = { snapshot: isOfHistory(key) ? snapshots.history : snapshots.main };
-    try {
-      return this.databaseOf(key).getSync(lentKey(key), options);
-    } catch (error) {
-      if (isOutOfDescriptors(error)) return this.getAgain(key, options);
-      throw this.failed('read of', error);
-    }
-  }
-
-  private getAgain(key: ByteString, options: { snapshot?: Snapshots['main'] }): Uint8Array | undefined {
-    const read = (): Uint8Array | undefined => this.databaseOf(key).getSync(lentKey(key), options);
+  private getAgain(key: ByteString): Uint8Array | undefined {
+    const read = (): Uint8Array | undefined => this.databaseOf(key).getSync(lentKey(key));
     try {
       return this.descriptors.sync('read from the store', read);
     } catch (error) {
@@ -424,33 +369,6 @@ export class LevelStore implements OpenStore {
     });
   }
 }
-
-/** Ends with the batch in which `bytesMax` is reached: less than twice that, and one record. */
-async function upTo(bytesMax: number, iterator: Found): Promise<[Buffer, Uint8Array][]> {
-  const found: [Buffer, Uint8Array][] = [];
-  let bytes = 0;
-  try {
-    while (bytes < bytesMax) {
-      const next = await iterator.nextv(aheadRecords);
-      if (next.length === 0) break;
-      for (const [key, value] of next) {
-        found.push([key, value]);
-        bytes += key.length + value.length;
-      }
-    }
-    return found;
-  } finally {
-    await iterator.close();
-  }
-}
-
-/** Asked of LevelDB at once. */
-const aheadRecords = 512;
-/**
- * LevelDB reads so much at a time where nothing bounds a page by bytes. Its own default, 16 KB, makes a page
- * wait for a thread and for the loop many times.
- */
-const aheadBytes = 262_144;
 
 function larger(a: ByteString, b: ByteString): ByteString {
   return a > b ? a : b;
@@ -495,12 +413,6 @@ function rest(): Promise<void> {
 
 function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
-}
-
-/** Waits for the reads that use them; a store that is closed has ended them already. */
-function closeSnapshots({ main, history }: Snapshots): void {
-  void main.close().catch(() => undefined);
-  void history.close().catch(() => undefined);
 }
 
 /** LevelDB throws at once when it is closed already; callers hear of every failure in one way. */

@@ -91,7 +91,7 @@ export class LevelStores implements Stores {
       fetchRange: (range, done) => store.fetchRange(range, done),
       fetchMany: (keys, done) => store.fetchMany(keys, done),
       writeBatch: (operations, done, isAwaited) => store.writeBatch(operations, done, isAwaited),
-      openView: () => store.openView(),
+      needsRebuild: store.needsRebuild,
       reclaimSpace: (freeBytes) => store.reclaimSpace(freeBytes),
       bytesOnDisk: () => store.bytesOnDisk(),
       close: (done) => {

@@ -2,6 +2,9 @@
 // more. What survives a crash is exactly the batches that were reported done, plus, by chance, the one under
 // way, with what it removes of history or without, or the beginning of its history; a batch under way may be
 // visible to reads or not. Outlives the processes that use it. Source: src/kv/store.ts.
+//
+// As in classic-level, every fetch holds a snapshot until it completes. Fetches and batches pass through the
+// real store's gates, and an assertion fails if a key is overwritten or deleted while a snapshot is open.
 
 import { assert, assertNever } from '../../../base/assert.js';
 import { lowerBound, type ByteString } from '../../../base/bytes.js';
@@ -13,8 +16,8 @@ import {
   type StoreOperation,
   type StoreRange,
   type StoreRecord,
-  type StoreView,
 } from '../../../kv/store.js';
+import { SnapshotGate, SnapshotRule, type Admitted } from '../../../storage/level/snapshot-gate.js';
 import { Dice } from '../dice.js';
 import type { Scheduler } from '../scheduler.js';
 import { largestDelayUs } from './disk.js';
@@ -29,6 +32,16 @@ export interface StoreTimes {
   readonly batchUsMean: number;
 }
 
+const historyEnd = 'V0';
+
+/** One of the two LevelDB databases of a store, as one process has opened it. */
+interface VirtualDatabase {
+  readonly gate: SnapshotGate;
+  readonly rule: SnapshotRule;
+}
+
+type Databases = Readonly<Record<'main' | 'history', VirtualDatabase>>;
+
 interface BatchUnderWay {
   readonly operations: readonly StoreOperation[];
   /** Present once the batch is visible: what it replaced, oldest first. */
@@ -42,6 +55,8 @@ export class VirtualStore {
   private readonly values = new Map<ByteString, Uint8Array>();
   /** The keys of `values`, ascending. */
   private readonly keys: ByteString[] = [];
+  /** The highest key of history that the store has ever held. */
+  private historyFrontier: ByteString = '';
   private batch: BatchUnderWay | undefined;
   /** Present while a closing waits for the batch under way. */
   private onIdle: (() => void) | undefined;
@@ -66,6 +81,8 @@ export class VirtualStore {
   attach(process: VirtualProcess): OpenStore {
     let isOpen = true;
     const open = (): void => assert(isOpen, 'the store is used after it was closed');
+    const databases: Databases = { main: newDatabase(), history: newDatabase() };
+    const { main, history } = databases;
     return {
       getSync: (key) => {
         open();
@@ -73,22 +90,28 @@ export class VirtualStore {
       },
       // A scan that goes on when its store has been closed hears of it, and nobody else.
       fetchRange: (range, done) => {
-        const records = isOpen ? this.range(range) : [];
-        const error = isOpen ? undefined : closedError();
-        this.later(process, this.times.readUsMean, () => done(error, records));
+        const used = [];
+        if (range.start < historyPrefix || range.end > historyEnd) used.push(main);
+        if (range.start < historyEnd && range.end > historyPrefix) used.push(history);
+        this.fetch(process, used, () => {
+          const records = isOpen ? this.range(range) : [];
+          const error = isOpen ? undefined : closedError();
+          return () => done(error, records);
+        });
       },
       fetchMany: (keys, done) => {
-        const values = isOpen ? keys.map((key) => this.values.get(key)) : [];
-        const error = isOpen ? undefined : closedError();
-        this.later(process, this.times.readUsMean, () => done(error, values));
+        const used = [];
+        if (!keys.every(isOfHistory)) used.push(main);
+        if (keys.some(isOfHistory)) used.push(history);
+        this.fetch(process, used, () => {
+          const values = isOpen ? keys.map((key) => this.values.get(key)) : [];
+          const error = isOpen ? undefined : closedError();
+          return () => done(error, values);
+        });
       },
       writeBatch: (operations, done) => {
         open();
-        this.writeBatch(process, operations, done);
-      },
-      openView: () => {
-        open();
-        return this.openView(process, () => isOpen);
+        this.writeBatch(process, databases, operations, done);
       },
       bytesOnDisk: () => this.values.size * 64,
       close: (done) => {
@@ -147,27 +170,17 @@ export class VirtualStore {
     return this.keys.map((key) => ({ key, value: this.values.get(key) as Uint8Array }));
   }
 
-  private openView(process: VirtualProcess, isStoreOpen: () => boolean): StoreView {
-    const keys = [...this.keys];
-    const values = new Map(this.values);
-    let isOpen = true;
-    const closed = (): Error | undefined =>
-      isOpen && isStoreOpen() ? undefined : diskError('EBADF', 'read a closed view of', 'the store');
-    return {
-      getSync: (key) => {
-        const error = closed();
-        if (error !== undefined) throw error;
-        return values.get(key);
-      },
-      fetchRange: (range, done) => {
-        const error = closed();
-        const records = error === undefined ? selected(keys, values, range) : [];
-        this.later(process, this.times.readUsMean, () => done(error, records));
-      },
-      close: () => {
-        isOpen = false;
-      },
-    };
+  /** `read` runs once the snapshots are open, and returns what responds to the caller. */
+  private fetch(process: VirtualProcess, used: readonly VirtualDatabase[], read: () => () => void): void {
+    passGates(used, 'read', (release) => {
+      for (const { rule } of used) rule.snapshotOpened();
+      const respond = read();
+      this.later(process, this.times.readUsMean, () => {
+        for (const { rule } of used) rule.snapshotClosed();
+        release();
+        respond();
+      });
+    });
   }
 
   /** Calls `action` when no batch is under way. */
@@ -176,15 +189,32 @@ export class VirtualStore {
     else this.onIdle = action;
   }
 
-  private writeBatch(process: VirtualProcess, operations: Iterable<StoreOperation>, done: Done): void {
+  private writeBatch(
+    process: VirtualProcess,
+    { main, history }: Databases,
+    operations: Iterable<StoreOperation>,
+    done: Done,
+  ): void {
     this.onEffect();
     if (!process.effective) return;
     assert(this.batch === undefined, 'a second batch was begun while one was under way');
     const batch: BatchUnderWay = { operations: [...operations], undo: undefined };
     this.batch = batch;
-    if (this.dice.chance(0.5)) this.apply(batch);
-    const { batchUsMin, batchUsMean } = this.times;
-    this.later(process, batchUsMean, () => this.finish(batch, done), batchUsMin);
+    const changesHistory = batch.operations.some(
+      ({ type, key }) => isOfHistory(key) && (type === 'delete' || key <= this.historyFrontier),
+    );
+    const used = changesHistory ? [main, history] : [main];
+    passGates(used, 'write', (release) => {
+      for (const { rule } of used) rule.writeStarted();
+      if (this.dice.chance(0.5)) this.apply(batch);
+      const finished: Done = (error) => {
+        for (const { rule } of used) rule.writeFinished();
+        release();
+        done(error);
+      };
+      const { batchUsMin, batchUsMean } = this.times;
+      this.later(process, batchUsMean, () => this.finish(batch, finished), batchUsMin);
+    });
   }
 
   /** A batch that fails is in whole or not at all, as one under way at a crash; then the store can close. */
@@ -235,6 +265,7 @@ export class VirtualStore {
 
   private put(key: ByteString, value: Uint8Array | undefined): void {
     const known = this.values.has(key);
+    if (key > this.historyFrontier && isOfHistory(key)) this.historyFrontier = key;
     if (value !== undefined) {
       this.values.set(key, value);
       if (!known) this.keys.splice(this.position(key), 0, key);
@@ -257,6 +288,28 @@ export class VirtualStore {
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
     this.scheduler.schedule(Math.max(stuckUs, Math.min(largestDelayUs, delayUs)), 'store', process, action);
   }
+}
+
+function newDatabase(): VirtualDatabase {
+  return { gate: new SnapshotGate(), rule: new SnapshotRule() };
+}
+
+function isOfHistory(key: ByteString): boolean {
+  return key.startsWith(historyPrefix);
+}
+
+/** Calls `start` once all the gates have admitted it. Every caller lists main first, so none can deadlock. */
+function passGates(used: readonly VirtualDatabase[], access: 'read' | 'write', start: Admitted): void {
+  const [first, ...others] = used;
+  if (first === undefined) return start(() => undefined);
+  first.gate[access]((releaseFirst) => {
+    passGates(others, access, (releaseOthers) => {
+      start(() => {
+        releaseOthers();
+        releaseFirst();
+      });
+    });
+  });
 }
 
 function closedError(): Error {

@@ -1,0 +1,58 @@
+// A sorted copy of store records in memory. Each page is packed into one buffer outside V8's heap, because the
+// tables may have a million small records. The limits of the tables (`kvLimits`) bound its size.
+
+import { assert } from '../base/assert.js';
+import { writeByteString, type ByteString } from '../base/bytes.js';
+import { pageWithin, recordsBytes, type StoreRange, type StoreRecord } from './store.js';
+
+/** Before each record: u32 length of the key, u32 length of the value. */
+const headerBytes = 8;
+
+export class RecordSpool {
+  private readonly pages: { readonly lastKey: ByteString; readonly bytes: Buffer }[] = [];
+
+  /** `records` are ascending, and come after all that were appended before. */
+  append(records: readonly StoreRecord[]): void {
+    const last = records.at(-1);
+    if (last === undefined) return;
+    const bytes = Buffer.allocUnsafe(recordsBytes(records) + headerBytes * records.length);
+    let at = 0;
+    for (const { key, value } of records) {
+      bytes.writeUInt32BE(key.length, at);
+      bytes.writeUInt32BE(value.length, at + 4);
+      at = writeByteString(bytes, at + headerBytes, key);
+      bytes.set(value, at);
+      at += value.length;
+    }
+    this.pages.push({ lastKey: last.key, bytes });
+  }
+
+  /** As `OrderedStore.fetchRange`, ascending only. The values are views into the spool. */
+  range({ start, end, limit, reverse, bytesMax = Infinity }: StoreRange): readonly StoreRecord[] {
+    assert(!reverse, 'a spool is read in ascending order');
+    const found: StoreRecord[] = [];
+    let foundBytes = 0;
+    for (const { lastKey, bytes } of this.pages) {
+      if (lastKey < start) continue;
+      const records = unpack(bytes).filter(({ key }) => key >= start && key < end);
+      found.push(...records);
+      foundBytes += recordsBytes(records);
+      if (lastKey >= end || found.length >= limit || foundBytes >= bytesMax) break;
+    }
+    return pageWithin(found.slice(0, limit), bytesMax);
+  }
+}
+
+function unpack(bytes: Buffer): StoreRecord[] {
+  const records: StoreRecord[] = [];
+  for (let at = 0; at < bytes.length;) {
+    const valueAt = at + headerBytes + bytes.readUInt32BE(at);
+    const end = valueAt + bytes.readUInt32BE(at + 4);
+    records.push({
+      key: bytes.toString('latin1', at + headerBytes, valueAt),
+      value: bytes.subarray(valueAt, end),
+    });
+    at = end;
+  }
+  return records;
+}

@@ -1,0 +1,161 @@
+// Decides which versions were current at a pinned revision, while the store keeps changing. A key that was
+// written since is followed back along its history. That chain is cut if the key was deleted, the deletion was
+// compacted, and the key was created again; such keys are found from their deletions, which are still in
+// history because its removal is suspended.
+
+import type { ByteString } from '../../base/bytes.js';
+import type { Done } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { Revision } from '../commands.js';
+import { failureOf } from '../records/failure.js';
+import { farthestAfter } from '../records/milestones.js';
+import {
+  appliedKey,
+  corrupt,
+  decodeApplied,
+  decodeLive,
+  decodeTombstone,
+  historyPage,
+  liveKey,
+  subMax,
+  tombstoneKey,
+  versionKey,
+  type Head,
+  type HistoryPlace,
+  type Version,
+} from '../records/schema.js';
+import { decodeVersion, firstBack } from '../records/version-record.js';
+import { recordKinds } from '../records/kinds.js';
+import type { StoreView } from '../store.js';
+
+/** Bytes of newer versions that are read in one event-loop tick, plus the rest of one key's chain. */
+const tickBytesMax = 262_144;
+/** Counted for each of those reads, in addition to its bytes. */
+const readCostBytes = 512;
+/** Bounds `deletedLater` to about 200 MB. */
+const deletedLaterMax = 4_000_000;
+
+export class CurrentVersions {
+  private readonly view: StoreView;
+  private readonly revision: Revision;
+  /** Store keys of the versions that were current at the revision, and whose key was deleted by `scanned`. */
+  private readonly deletedLater = new Set<ByteString>();
+  private scanned: HistoryPlace;
+  private tickBytes = 0;
+
+  /** All history after `revision` must stay in the store. */
+  constructor(view: StoreView, revision: Revision) {
+    this.view = view;
+    this.revision = revision;
+    this.scanned = { revision, sub: subMax };
+  }
+
+  /**
+   * Keeps those of the versions, all at or below the revision, that were the value of their key at it. `done`
+   * may be called before the return. It gets `CORRUPT`, `OVERLOADED` or an error of the view.
+   */
+  select(versions: readonly Version[], done: (error: Error | undefined, current: Version[]) => void): void {
+    const revisions = new Map<ByteString, Revision | 'cut'>();
+    const resolve = ({ key }: Version): void => {
+      if (!revisions.has(key)) revisions.set(key, this.revisionOf(key));
+    };
+    // No revision writes a key twice.
+    const isCurrent = ({ key, modRevision, sub }: Version): boolean => {
+      const found = revisions.get(key);
+      return found === 'cut' ? this.deletedLater.has(versionKey(modRevision, sub)) : found === modRevision;
+    };
+    const values = versions.filter(({ deleted }) => !deleted);
+    const finish: Done = (error) => done(error, error === undefined ? values.filter(isCurrent) : []);
+    this.forEach(values, resolve, (error) => {
+      if (error === undefined && [...revisions.values()].includes('cut')) this.scanDeletions(finish);
+      else finish(error);
+    });
+  }
+
+  /** The revision of the key's newest version or deletion at the pinned revision; 0 if it had none. */
+  private revisionOf(key: ByteString): Revision | 'cut' {
+    const head = this.headOf(key);
+    if (head === undefined) return 0;
+    if (head.modRevision <= this.revision) return head.modRevision;
+    const { revision } = this.walkBack(key, firstBack(head, this.revision));
+    return revision === 0 ? 'cut' : revision;
+  }
+
+  private headOf(key: ByteString): Head | undefined {
+    const live = this.liveHeadOf(key);
+    if (live !== undefined) return live;
+    const tombstone = this.view.getLatest(tombstoneKey(key));
+    if (tombstone !== undefined) return decodeTombstone(tombstone, tombstoneKey(key));
+    // The batch in progress may have replaced the tombstone between the two reads.
+    return this.liveHeadOf(key);
+  }
+
+  private liveHeadOf(key: ByteString): Head | undefined {
+    const record = this.view.getLatest(liveKey(key));
+    return record === undefined ? undefined : decodeLive(record, liveKey(key));
+  }
+
+  /** The first place at or below the pinned revision on a key's chain; revision 0 where the chain ends before. */
+  private walkBack(key: ByteString, from: HistoryPlace): HistoryPlace {
+    let place = from;
+    while (place.revision > this.revision) {
+      const record = this.view.getLatest(versionKey(place.revision, place.sub));
+      const version = decodeVersion(record, key, place.revision, place.sub);
+      this.tickBytes += readCostBytes + key.length + version.valueBytes;
+      place = farthestAfter(version.skips, this.revision) ?? previousPlace(version);
+    }
+    return place;
+  }
+
+  /** Reads history up to the store's compacted revision: only a deletion up to there can have cut a chain. */
+  private scanDeletions(done: Done): void {
+    let compacted = 0;
+    const failure = failureOf(() => {
+      const record = this.view.getLatest(appliedKey);
+      if (record === undefined) throw corrupt(appliedKey, 'is missing');
+      compacted = decodeApplied(record).compactedRevision;
+    });
+    if (failure === undefined) this.scanThrough(compacted, done);
+    else done(failure);
+  }
+
+  private scanThrough(through: Revision, done: Done): void {
+    if (through < this.scanned.revision) return done(undefined);
+    this.view.fetchRange(historyPage(this.scanned, through), (error, records) => {
+      if (error !== undefined || records.length === 0) return done(error);
+      this.forEach(
+        records,
+        ({ key, value }) => this.noteIfDeletion(recordKinds.version.decode(key, value)),
+        (failure) => (failure === undefined ? this.scanThrough(through, done) : done(failure)),
+      );
+    });
+  }
+
+  private noteIfDeletion(version: Version): void {
+    this.scanned = { revision: version.modRevision, sub: version.sub };
+    if (!version.deleted) return;
+    const { revision, sub } = this.walkBack(version.key, previousPlace(version));
+    if (revision !== 0) this.deletedLater.add(versionKey(revision, sub));
+    if (this.deletedLater.size <= deletedLaterMax) return;
+    const message = `more than ${deletedLaterMax} keys were deleted and compacted during the backup; retry it`;
+    throw new KvorumError('OVERLOADED', message);
+  }
+
+  /** Yields to the event loop whenever the walks have read `tickBytesMax`. */
+  private forEach<T>(items: readonly T[], visit: (item: T) => void, done: Done): void {
+    let next = 0;
+    this.tickBytes = 0;
+    const failure = failureOf(() => {
+      while (next < items.length && this.tickBytes < tickBytesMax) visit(items[next++] as T);
+    });
+    if (failure !== undefined || next === items.length) return done(failure);
+    this.view.fetchRange({ start: '', end: '', limit: 1, reverse: false }, (error) => {
+      if (error === undefined) this.forEach(items.slice(next), visit, done);
+      else done(error);
+    });
+  }
+}
+
+function previousPlace({ previousRevision, previousSub }: Version): HistoryPlace {
+  return { revision: previousRevision, sub: previousSub };
+}

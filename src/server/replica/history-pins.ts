@@ -1,0 +1,94 @@
+// The open views of a replica's store, for backups and outgoing snapshots. Each pins history: nothing is
+// removed while one is open. A pin only expires while it delays a removal, and then fails its transfer.
+
+import type { ByteString } from '../../base/bytes.js';
+import type { Clock, Millis } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { PinnedView } from '../../kv/pinned-view.js';
+import type { OrderedStore } from '../../kv/store.js';
+
+/** A view that is not read for this long expires. */
+export const pinIdleMsMax: Millis = 600_000;
+/** All views expire when they have delayed a removal for this long without a break. */
+export const pinDelayMsMax: Millis = 6 * 3_600_000;
+
+interface Usage {
+  readonly readCount: number;
+  readonly sinceMs: Millis;
+}
+
+export class HistoryPins {
+  private readonly store: OrderedStore;
+  private readonly clock: Clock;
+  private readonly unpinned: () => void;
+  /** Views that wait for a pause between two batches. They pin nothing yet. */
+  private readonly requested = new Set<PinnedView>();
+  private readonly pinned = new Map<PinnedView, Usage>();
+  private delayingSinceMs: Millis | undefined;
+
+  /** `unpinned` is called when the last pin has ended. */
+  constructor(store: OrderedStore, clock: Clock, unpinned: () => void) {
+    this.store = store;
+    this.clock = clock;
+    this.unpinned = unpinned;
+  }
+
+  get isPinned(): boolean {
+    return this.pinned.size > 0;
+  }
+
+  get hasRequests(): boolean {
+    return this.requested.size > 0;
+  }
+
+  /** The view's reads wait until `captureNext` has reached it. */
+  request(tables: readonly ByteString[]): PinnedView {
+    const view: PinnedView = new PinnedView(this.store, tables, () => {
+      this.requested.delete(view);
+      if (!this.pinned.delete(view) || this.isPinned) return;
+      this.delayingSinceMs = undefined;
+      this.unpinned();
+    });
+    this.requested.add(view);
+    return view;
+  }
+
+  /** Pins the oldest requested view. No batch may be in progress until `done`. */
+  captureNext(done: () => void): void {
+    const [view] = this.requested;
+    if (view === undefined) return done();
+    this.requested.delete(view);
+    this.pinned.set(view, { readCount: view.readCount, sinceMs: this.clock.nowMs() });
+    view.capture(done);
+  }
+
+  /** Expires the pins that a waiting removal can no longer wait for. Call it regularly while one waits. */
+  expireOverdue(isDiskLow: boolean): void {
+    if (!this.isPinned) return;
+    const nowMs = this.clock.nowMs();
+    this.delayingSinceMs ??= nowMs;
+    const delayMs = nowMs - this.delayingSinceMs;
+    for (const [view, usage] of [...this.pinned]) {
+      const { readCount } = view;
+      if (readCount !== usage.readCount) this.pinned.set(view, { readCount, sinceMs: nowMs });
+      const idleMs = readCount === usage.readCount ? nowMs - usage.sinceMs : 0;
+      const error = expiryOf(isDiskLow, idleMs, delayMs);
+      if (error !== undefined) view.expire(error);
+    }
+  }
+}
+
+function expiryOf(isDiskLow: boolean, idleMs: Millis, delayMs: Millis): KvorumError | undefined {
+  if (isDiskLow) {
+    const message =
+      'the transfer was cancelled: the disk is nearly full and compacted history must be removed; retry';
+    return new KvorumError('NO_SPACE', message);
+  }
+  if (idleMs >= pinIdleMsMax) {
+    const message = `the transfer expired: it was not read for ${pinIdleMsMax} ms while compacted history waited to be removed; retry`;
+    return new KvorumError('UNAVAILABLE', message);
+  }
+  if (delayMs < pinDelayMsMax) return undefined;
+  const message = `the transfer expired: transfers delayed the removal of compacted history for ${pinDelayMsMax} ms; retry`;
+  return new KvorumError('UNAVAILABLE', message);
+}

@@ -1,0 +1,80 @@
+// The calls into one LevelDB database that take a snapshot or overwrite a key. All of them pass through the
+// database's `SnapshotGate`; no other code may open an iterator or call `getMany` on a database in use.
+
+import { toByteString, type ByteString } from '../../base/bytes.js';
+import type { StoreRange, StoreRecord } from '../../kv/store.js';
+import type { Batch, Database } from './batch.js';
+import { SnapshotGate, SnapshotRule } from './snapshot-gate.js';
+
+/** Records requested from LevelDB in one call. */
+const readAheadRecords = 1_000;
+/**
+ * Bytes that LevelDB reads in one call if the range has no `bytesMax`. With its default of 16 KB, a page would
+ * wait for a thread and for the event loop many times.
+ */
+const readAheadBytes = 262_144;
+
+export class GatedDatabase {
+  private readonly database: Database;
+  private readonly gate = new SnapshotGate();
+  private readonly rule = new SnapshotRule();
+
+  constructor(database: Database) {
+    this.database = database;
+  }
+
+  /** With `bytesMax`, returns less than twice that many bytes, plus one record. */
+  range(range: StoreRange): Promise<StoreRecord[]> {
+    return this.withSnapshot(() => this.iterate(range));
+  }
+
+  async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
+    if (keys.length === 0) return [];
+    const buffers = keys.map((key) => Buffer.from(key, 'latin1'));
+    return await this.withSnapshot(async () => await this.database.getMany(buffers));
+  }
+
+  /** Writes the batch once no snapshot is open. New snapshots wait until it is durable. */
+  async write(batch: Batch): Promise<void> {
+    if (batch.bytes === 0) return;
+    const release = await new Promise<() => void>((admitted) => this.gate.write(admitted));
+    try {
+      this.rule.writeStarted();
+      await batch.write();
+    } finally {
+      this.rule.writeFinished();
+      release();
+    }
+  }
+
+  /** `read` must have closed its snapshot when it settles. */
+  private async withSnapshot<T>(read: () => Promise<T>): Promise<T> {
+    const release = await new Promise<() => void>((admitted) => this.gate.read(admitted));
+    try {
+      this.rule.snapshotOpened();
+      return await read().finally(() => this.rule.snapshotClosed());
+    } finally {
+      release();
+    }
+  }
+
+  private async iterate({ start, end, limit, reverse, bytesMax }: StoreRange): Promise<StoreRecord[]> {
+    const bounds = { gte: Buffer.from(start, 'latin1'), lt: Buffer.from(end, 'latin1') };
+    const options = { ...bounds, limit, reverse, highWaterMarkBytes: bytesMax ?? readAheadBytes };
+    const iterator = this.database.iterator(options);
+    const records: StoreRecord[] = [];
+    try {
+      for (let bytes = 0; bytes < (bytesMax ?? Infinity);) {
+        const entries = await iterator.nextv(readAheadRecords);
+        if (entries.length === 0) break;
+        for (const [key, value] of entries) {
+          records.push({ key: toByteString(key), value });
+          bytes += key.length + value.length;
+        }
+      }
+      return records;
+    } finally {
+      await iterator.close();
+    }
+  }
+}
