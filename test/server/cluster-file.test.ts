@@ -161,7 +161,10 @@ describe('cluster file', () => {
       { members, raft: { heartbeatIntervalMs: 'a' } },
       'raft.heartbeatIntervalMs must be a number, not a string',
     ],
-    [{ members, wal: { segmentBytes: -1 } }, 'test.json: wal.segmentBytes must be above 0'],
+    [
+      { members, wal: { segmentBytes: -1 } },
+      'test.json: wal.segmentBytes must be a whole number from 65,536 to 1,073,741,824, not -1',
+    ],
     [{ members, raft: 5 }, 'test.json: raft must be an object, not a number'],
     [
       { members, colour: 1, size: 2 },

@@ -9,6 +9,7 @@ import {
   addClientFlags,
   integerParser,
   parseConsistency,
+  parseTtl,
   readStdin,
   timeOption,
   withClient,
@@ -59,7 +60,11 @@ function addPut(program: Command): void {
     )
     .option('--if-absent', 'only if the key does not exist')
     .option('--lease <id>', 'delete the key when this lease ends', parseLeaseId)
-    .addOption(timeOption('--ttl <time>', 'delete the key so long after this, or a twentieth later'))
+    .addOption(
+      timeOption('--ttl <time>', 'delete the key so long after this, or a twentieth later').argParser(
+        parseTtl,
+      ),
+    )
     .action(async (key: Uint8Array, value: string, flags: PutFlags) => {
       if (flags.ifAbsent && flags.ifRevision !== undefined) {
         throw new UsageError('--if-absent and --if-revision exclude each other');

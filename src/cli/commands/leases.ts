@@ -8,7 +8,7 @@ import { interruptible } from '../terminal/interruption.js';
 import {
   addClientFlags,
   integerParser,
-  parseDuration,
+  parseTtl,
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
@@ -46,7 +46,7 @@ function addList(lease: Command): void {
 function addGrant(lease: Command): void {
   addClientFlags(lease.command('grant'))
     .description('begin a lease, and print its id, for put --lease')
-    .argument('<ttl>', 'how long it lives unless it is kept, such as 30s or 5m', parseDuration)
+    .argument('<ttl>', 'how long it lives unless it is kept, such as 30s or 5m', parseTtl)
     .action(async (ttlMs: number, flags: ClientFlags) => {
       const id = await withClient(flags, (client) => client.grantLease({ ttlMs, timeoutMs: flags.timeout }));
       if (flags.json) await writeJson({ id, ttlMs });

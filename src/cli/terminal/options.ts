@@ -3,6 +3,7 @@
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { resolve } from 'node:path';
+import { storeLimits } from '../../client/engine/limits.js';
 import { connect, type ConsistencyLevel, type KvorumClient } from '../../client/index.js';
 import { takeNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
@@ -141,17 +142,28 @@ const unitsMs = new Map([
  * write one mean seconds.
  */
 export function parseDuration(text: string): number {
+  const milliseconds = millisecondsOf(text);
+  if (milliseconds >= 1 && milliseconds <= 2_147_483_647) return milliseconds;
+  throw new InvalidArgumentError('It must be a time from 1ms to 24d, for example 500ms, 5s or 1m.');
+}
+
+/** As `parseDuration`, for the TTL of a key, lease or lock, which may be longer than any timeout. */
+export function parseTtl(text: string): number {
+  const milliseconds = millisecondsOf(text);
+  if (milliseconds >= storeLimits.leaseTtlMsMin && milliseconds <= storeLimits.leaseTtlMsMax)
+    return milliseconds;
+  throw new InvalidArgumentError('It must be a time from 1s to 30d, for example 15s, 5m or 12h.');
+}
+
+/** NaN for what is not a time. */
+function millisecondsOf(text: string): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text) ?? [];
   if (number !== undefined && unit === undefined) {
     throw new InvalidArgumentError(
       `It needs its unit: ${number}s for seconds, ${number}ms for milliseconds.`,
     );
   }
-  const milliseconds = Math.round(Number(number) * (unitsMs.get(unit ?? '') ?? Number.NaN));
-  if (!Number.isSafeInteger(milliseconds) || milliseconds < 1 || milliseconds > 2_147_483_647) {
-    throw new InvalidArgumentError('It must be a time from 1ms to 24d, for example 500ms, 5s or 1m.');
-  }
-  return milliseconds;
+  return Math.round(Number(number) * (unitsMs.get(unit ?? '') ?? Number.NaN));
 }
 
 /** As `parseDuration`, but a bare number is milliseconds. Scripts rely on this in `--timeout` and `--consistency`. */

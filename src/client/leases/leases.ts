@@ -4,7 +4,7 @@ import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../kv/commands.js';
 import type { LeaseKeysAnswer, LeasesAnswer, WriteAnswer } from '../../wire/clients/answers.js';
-import { wireLimits } from '../../wire/limits.js';
+import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Moment } from '../engine/liveness.js';
@@ -139,7 +139,7 @@ export class Leases {
       await lease[Symbol.asyncDispose]();
       throw error;
     }
-    const again = { timeoutMs: ttlMs, guard: options.guard };
+    const again = { timeoutMs: Math.min(ttlMs, timeoutMsMax), guard: options.guard };
     return new KeptRegistration(this.#engine, register, lease, () => this.grant(ttlMs, again));
   }
 

@@ -5,6 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import { isAborted, reasonOf } from '../abort-signals.js';
 import type { Kvorum } from '../kvorum.js';
 import type { BytesLike } from '../options.js';
+import type { Watch } from '../watch/types.js';
 import { contendersOf } from './line.js';
 import type { Locks } from './locks.js';
 import type { Leader, LeadFunction } from './types.js';
@@ -50,16 +51,31 @@ function bytesOf(value: BytesLike): string | Uint8Array {
 }
 
 /** Each leader from the one of now on, and `undefined` when there is none. */
-export async function* leaders(
+export function leaders(
   kv: Pick<Kvorum, 'watch'>,
   name: string,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   const prefix = `${name}/`;
+  let watch: Watch | undefined;
+  const generator = follow(prefix, () => (watch = kv.watch({ prefix, current: true, signal })));
+  const finish = generator.return.bind(generator);
+  // A generator queues `return` behind a pending `next`, which would wait for the next change of leader.
+  generator.return = (value) => {
+    watch?.close();
+    return finish(value);
+  };
+  return generator;
+}
+
+async function* follow(
+  prefix: string,
+  openWatch: () => Watch,
+): AsyncGenerator<Leader | undefined, void, undefined> {
   const candidates = new Map<string, Leader['entry']>();
   /** That was told last; 0: nobody leads. */
   let token: number | undefined;
-  for await (const { kind, events, isFirst, more } of kv.watch({ prefix, current: true, signal })) {
+  for await (const { kind, events, isFirst, more } of openWatch()) {
     if (kind === 'resync' && isFirst) candidates.clear();
     for (const { keyText, entry } of events) {
       if (entry === undefined) candidates.delete(keyText);

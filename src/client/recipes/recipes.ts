@@ -4,6 +4,7 @@
 import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Guard } from '../../kv/commands.js';
+import { timeoutMsMax } from '../../wire/limits.js';
 import { tryToListen } from '../abort-signals.js';
 import * as check from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -127,5 +128,5 @@ export class Recipes {
 
 /** Of the write that grants a lease. */
 function timeOf(ttlMs: number): { timeoutMs: number } {
-  return { timeoutMs: Math.max(ttlMs, defaultCallTimeoutMs) };
+  return { timeoutMs: Math.min(Math.max(ttlMs, defaultCallTimeoutMs), timeoutMsMax) };
 }

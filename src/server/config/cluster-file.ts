@@ -42,11 +42,9 @@ export interface ClusterConfig {
   readonly tls?: TlsConfig | undefined;
 }
 
-const positive = z.number().positive();
-
-/** All the file may say of a group of settings: the same names, each optional. */
+/** All the file may say of a group of settings: the same names, each optional. Bounds are checked later. */
 function fieldsOf<S extends Settings>(settings: S): z.ZodType<Partial<ValuesOf<S>>> {
-  const fields = Object.keys(settings).map((name) => [name, positive.optional()] as const);
+  const fields = Object.keys(settings).map((name) => [name, z.number().optional()] as const);
   return z.strictObject(Object.fromEntries(fields)) as unknown as z.ZodType<Partial<ValuesOf<S>>>;
 }
 
