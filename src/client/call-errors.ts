@@ -10,6 +10,7 @@ import type { EngineRequest, EngineResult, EngineWrite } from './engine/requests
 import { operationRule } from './engine/requests.js';
 import { Entry } from './entry.js';
 import { ConflictError } from './errors.js';
+import { isFinalRefusal } from './engine/final-refusal.js';
 
 interface Asked {
   readonly operation: string;
@@ -88,9 +89,9 @@ export function connectError(
     const message = 'connect was aborted before a leader answered';
     return withCodeInStack(new KvorumError('ABORTED', message, { details, cause: failure.cause }));
   }
-  if (failure.code === 'DENIED') {
+  if (isFinalRefusal(failure)) {
     return withCodeInStack(
-      new KvorumError('DENIED', `connect: ${failure.message}`, { details, cause: failure }),
+      new KvorumError(failure.code, `connect: ${failure.message}`, { details, cause: failure }),
     );
   }
   const message =

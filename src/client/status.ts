@@ -8,6 +8,7 @@ import type { StatusAnswer } from '../wire/clients/answers.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClusterStatus, NodeReport } from './options.js';
 import type { EngineStatus } from './engine/requests.js';
+import { isFinalRefusal } from './engine/final-refusal.js';
 
 /** How long one node may take when the caller would wait longer. */
 const nodeTimeoutMs = 2_000;
@@ -27,7 +28,7 @@ export async function readStatus(
         if (!KvorumError.is(error)) throw error;
         // That the caller or the client gave up says nothing about the node.
         if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error;
-        if (error.code === 'DENIED') denial = error;
+        if (isFinalRefusal(error)) denial = error;
         return { id: nodeId ?? address, address, reachable: false, reason: error.message };
       }
     }),

@@ -33,11 +33,41 @@ export function agreedProtocol(
 ): number {
   const highest = Math.min(own.protocolMax, theirs.protocolMax);
   if (highest >= own.protocolMin && highest >= theirs.protocolMin) return highest;
+  throw protocolMismatch(own, theirs, ownName, theirName);
+}
+
+/** The error for two sides that have no version in common. */
+export function protocolMismatch(
+  own: ProtocolRange,
+  theirs: ProtocolRange,
+  ownName: string,
+  theirName: string,
+): KvorumError {
   const older = own.protocolMax < theirs.protocolMax ? ownName : theirName;
   const message =
     `${theirName} speaks protocol versions ${theirs.protocolMin} .. ${theirs.protocolMax}, ` +
     `${ownName} ${own.protocolMin} .. ${own.protocolMax}; upgrade ${older}`;
-  throw new KvorumError('PROTOCOL', message, { details: { own: rangeOf(own), theirs: rangeOf(theirs) } });
+  return new KvorumError('PROTOCOL', message, { details: { own: rangeOf(own), theirs: rangeOf(theirs) } });
+}
+
+export function isProtocolMismatch(error: KvorumError): boolean {
+  return error.code === 'PROTOCOL' && error.details['theirs'] !== undefined;
+}
+
+/**
+ * A node refuses a client's version by closing the connection, and names its own versions only in the close
+ * reason: `this node 3 .. 4`, or `this node 2` in protocol 2. That wording is therefore part of the protocol.
+ */
+export function mismatchInCloseReason(reason: string): KvorumError | undefined {
+  const [, min, max = min] =
+    /^PROTOCOL: .*speaks protocol .*, this node (\d+)(?: \.\. (\d+))?/.exec(reason) ?? [];
+  if (min === undefined) return undefined;
+  return protocolMismatch(
+    ownVersions,
+    { protocolMin: Number(min), protocolMax: Number(max) },
+    'this client',
+    'the node',
+  );
 }
 
 function rangeOf({ protocolMin, protocolMax }: ProtocolRange): readonly [number, number] {

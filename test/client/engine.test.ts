@@ -314,8 +314,9 @@ describe('connections', () => {
       const harness = new Harness();
       for (const each of harness.cluster.nodes) each.versions = range;
       const call = harness.put('a', 'a', 1_000);
-      harness.world.run(1_000);
-      expect(call.verdict).toBe('UNAVAILABLE none');
+      harness.world.run(50);
+      expect(call.verdict).toBe('PROTOCOL none');
+      expect(call.error.retryable).toBe(false);
       const { protocolMin, protocolMax } = ownVersions;
       for (const word of [...words, `this client ${protocolMin} .. ${protocolMax}`]) {
         expect(call.error.message).toContain(word);

@@ -7,7 +7,7 @@ import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { decodeServerFrames } from '../../wire/clients/answer-codec.js';
 import type { ErrorAnswer, LeaderNotice, ServerFrame, ServerHello } from '../../wire/clients/answers.js';
-import { ownVersions } from '../../wire/versions.js';
+import { mismatchInCloseReason, ownVersions } from '../../wire/versions.js';
 import { ClusterTime } from './cluster-time.js';
 import type { EngineContext, LinkOwner } from './context.js';
 import type { LinkId } from './env.js';
@@ -295,13 +295,15 @@ export class Connection implements LinkOwner, RequestCarrier {
       if (!KvorumError.is(error)) throw error;
       const isStranger = error.code === 'PROTOCOL' && this.state === 'dialing';
       const message = `not a kvorum node, or one of another version: ${error.message}`;
-      this.fail(isStranger ? new KvorumError('PROTOCOL', message, { cause: error }) : error);
+      this.fail(
+        isStranger ? new KvorumError('PROTOCOL', message, { cause: error, details: error.details }) : error,
+      );
     }
   }
 
   linkClosed(reason: string, isDenied: boolean): void {
     this.link = undefined;
-    this.lost(new KvorumError(isDenied ? 'DENIED' : 'UNAVAILABLE', reason));
+    this.lost(mismatchInCloseReason(reason) ?? new KvorumError(isDenied ? 'DENIED' : 'UNAVAILABLE', reason));
   }
 
   private receiveFirst(frame: ServerFrame, nowMs: number): void {

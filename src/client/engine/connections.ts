@@ -6,6 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Member, ServerHello } from '../../wire/clients/answers.js';
 import { agreedProtocol, ownVersions } from '../../wire/versions.js';
+import { isFinalRefusal } from './final-refusal.js';
 import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
@@ -155,13 +156,13 @@ export class Connections {
     return this.denial ?? new KvorumError('UNAVAILABLE', `${what} is connected (${this.describe()})`);
   }
 
-  /** A node denied this client when it was dialed last, and no other one is connected or yet to answer. */
+  /** A node refused this client's identity or version at the last dial, and no other one is connected or yet to answer. */
   get denial(): KvorumError | undefined {
     let denial: KvorumError | undefined;
     for (const { address, state, lastError } of this.byAddress.values()) {
       if (state === 'ready' || lastError === undefined) return undefined;
-      if (lastError.code === 'DENIED')
-        denial ??= new KvorumError('DENIED', `${address}: ${lastError.message}`);
+      const { code, message, details } = lastError;
+      if (isFinalRefusal(lastError)) denial ??= new KvorumError(code, `${address}: ${message}`, { details });
     }
     return denial;
   }

@@ -12,6 +12,7 @@ import type { PendingRequest } from './pending-request.js';
 import type { Sessions } from './sessions.js';
 import { Suspension } from './liveness.js';
 import { Alarm } from './timer-queue.js';
+import { isFinalRefusal } from './final-refusal.js';
 
 /** How soon a full buffer is looked at again. */
 const congestedMs = 5;
@@ -146,7 +147,8 @@ export class Dispatcher {
     if (connection.failedAtMs < request.submittedAtMs || connection.lastError === undefined) return;
     const message = `${connection.address} is not reachable: ${connection.lastError.message}`;
     const { outcome } = request;
-    const code = connection.lastError.code === 'DENIED' ? 'DENIED' : 'UNAVAILABLE';
-    this.fail(request, new KvorumError(code, message, { outcome, cause: connection.lastError }));
+    const { lastError: cause } = connection;
+    const { code, details } = isFinalRefusal(cause) ? cause : { code: 'UNAVAILABLE' as const, details: {} };
+    this.fail(request, new KvorumError(code, message, { outcome, details, cause }));
   }
 }

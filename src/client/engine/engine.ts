@@ -38,6 +38,7 @@ import {
 import { Alarm, TimerQueue } from './timer-queue.js';
 import { transactionTooLarge } from './transaction-limits.js';
 import { errorOf, judge, losesSession, wasExecuted } from './verdict.js';
+import { isFinalRefusal } from './final-refusal.js';
 
 export interface EngineOptions extends Addresses {
   readonly limits?: Partial<ClientLimits>;
@@ -432,7 +433,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     }
     this.abandonedOpening.lost(connection);
     this.connections.lost(connection);
-    if (connection.lastError?.code === 'DENIED') this.denied();
+    if (isFinalRefusal(connection.lastError)) this.denied();
     this.dispatcher.schedule();
   }
 
@@ -442,7 +443,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (denial === undefined) return;
     for (const request of this.deadlines.items()) {
       const { outcome } = request;
-      this.giveUp(request, new KvorumError('DENIED', denial.message + remark(outcome), { outcome }));
+      this.giveUp(
+        request,
+        new KvorumError(denial.code, denial.message + remark(outcome), { outcome, details: denial.details }),
+      );
     }
   }
 

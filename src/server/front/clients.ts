@@ -14,6 +14,7 @@ import type {
   StreamData,
   StreamEnd,
 } from '../../wire/clients/answers.js';
+import { isProtocol2Hello, protocol2Refusal, refuseProtocol2 } from '../../wire/clients/protocol-2.js';
 import { agreedProtocol, ownVersions } from '../../wire/versions.js';
 import { encodeServerMessages } from '../../wire/clients/answer-codec.js';
 import {
@@ -69,6 +70,8 @@ class Client implements StreamCaller {
   readonly link: LinkId;
   readonly requests: OpenRequests;
   isGreeted = false;
+  /** Speaks protocol 2: its requests are refused until the handshake timeout closes the connection. */
+  isOutdated = false;
   knowsSlots = false;
   isGone = false;
   /** It has said nothing but pings since somebody began to look for such. */
@@ -143,7 +146,8 @@ export class Clients {
     const client = new Client(link, principalOf(network.identityOf(link)), limits, this);
     this.byLink.set(link, client);
     this.options.timers.set(greetingTimeoutMs, () => {
-      if (!client.isGreeted) this.disconnect(client, 'TIMEOUT', 'no hello came in time');
+      if (client.isOutdated) this.disconnect(client, 'PROTOCOL', protocol2Refusal);
+      else if (!client.isGreeted) this.disconnect(client, 'TIMEOUT', 'no hello came in time');
     });
   }
 
@@ -166,7 +170,22 @@ export class Clients {
 
   receive(link: LinkId, message: Uint8Array): void {
     const client = this.byLink.get(link);
-    if (client !== undefined) this.intake.receive(client, message);
+    if (client === undefined) return;
+    if (!client.isGreeted && (client.isOutdated || isProtocol2Hello(message)))
+      this.refuseOutdated(client, message);
+    else this.intake.receive(client, message);
+  }
+
+  private refuseOutdated(client: Client, message: Uint8Array): void {
+    client.isOutdated = true;
+    try {
+      const isSent = refuseProtocol2(message).every((response) =>
+        this.options.network.send(client.link, response),
+      );
+      if (!isSent) this.disconnect(client, 'PROTOCOL', protocol2Refusal);
+    } catch (error) {
+      this.failed(client, error);
+    }
   }
 
   /** Tells every client who leads now. */

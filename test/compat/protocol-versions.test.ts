@@ -1,0 +1,78 @@
+// A client and a node without a common protocol version: the call fails at once and names the side to upgrade.
+
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { WebSocketServer } from 'ws';
+import { connect } from '../../src/client/index.js';
+import { isProtocol2Hello, refuseProtocol2 } from '../../src/wire/clients/protocol-2.js';
+import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
+import { packMessage, unpackArray } from '../../src/wire/codec.js';
+import type { WireFrame } from '../../src/wire/values.js';
+import { mismatchInCloseReason } from '../../src/wire/versions.js';
+import { clientHello, ClientsWorld } from '../server/clients-world.js';
+import { patienceMs } from '../waiting.js';
+
+describe('this client', () => {
+  test.each([
+    ['PROTOCOL: client speaks protocol 3, this node 2: use matching versions', 'upgrade the node'],
+    [
+      'PROTOCOL: the client speaks protocol versions 3 .. 3, this node 8 .. 9; upgrade the client',
+      'upgrade this client',
+    ],
+  ])('fails at once if a node closes with %j', async (reason, advice) => {
+    const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+    server.on('connection', (socket) => socket.once('message', () => socket.close(1000, reason)));
+    await once(server, 'listening');
+    onTestFinished(() => server.close());
+    const options = {
+      endpoints: [`127.0.0.1:${(server.address() as AddressInfo).port}`],
+      timeoutMs: patienceMs,
+    };
+    const expected = {
+      code: 'PROTOCOL',
+      retryable: false,
+      message: expect.stringContaining(advice) as unknown,
+    };
+    await expect(connect(options)).rejects.toMatchObject(expected);
+    const kv = await connect({ ...options, lazy: true });
+    onTestFinished(() => kv.close());
+    await expect(kv.put('k', 'v')).rejects.toMatchObject({ ...expected, outcome: 'none' });
+    await expect(kv.status()).rejects.toMatchObject(expected);
+  });
+
+  test('recognizes the close reason of this node, and no other protocol error', () => {
+    const world = new ClientsWorld();
+    world.clients.accept(1);
+    world.clients.receive(
+      1,
+      encodeClientFrames([{ ...clientHello, protocolMin: 8, protocolMax: 9 } as typeof clientHello]),
+    );
+    expect(mismatchInCloseReason(world.closed.get(1) ?? '')?.details['theirs']).toEqual([3, 3]);
+    expect(mismatchInCloseReason('PROTOCOL: a second hello on one connection')).toBeUndefined();
+  });
+});
+
+describe('a client of protocol 2', () => {
+  const refusal = expect.stringMatching(/upgrade the client$/) as unknown;
+  const responsesTo = (...frames: WireFrame[]): unknown[] =>
+    refuseProtocol2(packMessage(frames)).flatMap(unpackArray);
+
+  test('is recognized by its handshake', () => {
+    expect(isProtocol2Hello(packMessage([[1, 2, undefined]]))).toBe(true);
+    expect(isProtocol2Hello(encodeClientFrames([clientHello]))).toBe(false);
+    expect(isProtocol2Hello(Buffer.from('GET /'))).toBe(false);
+  });
+
+  test('gets an error for every request', () => {
+    const get = (id: number, key: string): WireFrame => [3, id, 1_000, 0, 0, 0, 0, Buffer.from(key)];
+    expect(responsesTo([2, 1, 1_000, Buffer.from('put')], get(2, 'k'), get(3, '\0'), [7, 2], [8, 4])).toEqual(
+      [
+        [3, 1, 'PROTOCOL', refusal, 0],
+        [3, 2, 'PROTOCOL', refusal, 0],
+        [3, 3, 'ABORTED', refusal, 0],
+        [9, 4],
+      ],
+    );
+  });
+});
