@@ -37,6 +37,10 @@ const commandGroups: readonly CommandGroup[] = [
   { names: ['status'], load: async () => (await import('./commands/status.js')).addStatusCommand },
   { names: ['member'], load: async () => (await import('./commands/member.js')).addMemberCommands },
   { names: ['upgrade'], load: async () => (await import('./commands/upgrade.js')).addUpgradeCommand },
+  {
+    names: ['raise-revision'],
+    load: async () => (await import('./commands/raise-revision.js')).addRaiseRevisionCommand,
+  },
   { names: ['backup'], load: async () => (await import('./commands/backup.js')).addBackupCommands },
   { names: ['export', 'import'], load: async () => (await import('./commands/export.js')).addExportCommands },
   { names: ['mirror'], load: async () => (await import('./commands/mirror.js')).addMirrorCommand },

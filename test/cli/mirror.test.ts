@@ -7,6 +7,7 @@ import { Backlog } from '../../src/cli/mirror/backlog.js';
 import { Mirror, type MirrorOptions } from '../../src/cli/mirror/mirror.js';
 import type { MirrorEnv } from '../../src/cli/mirror/outages.js';
 import { parseRecord, recordKey } from '../../src/cli/mirror/record.js';
+import { takeOver } from '../../src/cli/mirror/take-over.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
@@ -422,20 +423,99 @@ test('leaves out what ends with a lease', async () => {
   expect(await target.get('c')).toBeUndefined();
 });
 
-test('a transaction that is too large for it is named, and nothing of it written', async () => {
+test('a revision too large for one transaction is written in pieces, and again after an interruption', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;
-  for (let i = 0; i < 10_000; i += 2_500) {
-    await source.batch(Array.from({ length: 2_500 }, (_, k) => ({ put: `k${i + k}`, value: '1' })));
-  }
+  await fill(source, 10_000);
   await pair.bring();
   const { revision, deleted } = await source.delete({ prefix: 'k' });
   expect(deleted).toBe(10_000);
-  expect(await pair.mirror().ended).toMatchObject({
-    code: 'TOO_LARGE',
-    message: expect.stringContaining(`revision ${revision} of the source changed 10000 keys`) as string,
+  const dying = failing(target, (call) => (call === 4 ? Promise.reject(new Error('killed')) : undefined));
+  expect(await pair.mirror({ target: dying }).ended).toMatchObject({ message: 'killed' });
+  expect(await stateOf(target)).toHaveLength(8_000);
+  expect((await target.get(recordKey))?.json()).toMatchObject({ revision: revision - 1, partial: revision });
+  await pair.bring();
+  expect(await stateOf(target)).toEqual([]);
+  expect((await target.get(recordKey))?.json()).not.toHaveProperty('partial');
+});
+
+test('follows a revision with more bytes than a transaction takes, and a raise of the revision', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  const keys = Array.from({ length: 600 }, (_, i) => `long/${i}/`.padEnd(4_096, 'x'));
+  for (const some of [keys.slice(0, 300), keys.slice(300)]) {
+    await source.batch(some.map((key) => ({ put: key, value: '' })));
+  }
+  const running = pair.mirror();
+  await pair.reached(running, 2);
+  await source.delete({ prefix: 'long/' });
+  await source.raiseRevision(2 ** 40);
+  await pair.reached(running, (await source.put('after', '1')).revision);
+  await running.end();
+  expect(await stateOf(target)).toEqual([['after', '1']]);
+});
+
+test('revisions and fencing tokens do not fall at a switch-over', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  await source.raiseRevision(2 ** 52);
+  const { token } = await source.lock('job');
+  expect(await pair.mirror({ switchOver: true }).ended).toBeUndefined();
+  expect((await target.lock('job')).token).toBeGreaterThan(token + 2 ** 32);
+});
+
+test('a target that took over from a lost source is never overwritten', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  const { signal } = new AbortController();
+  await expect(takeOver(target, signal)).rejects.toThrow('the target is not a mirror');
+  const running = pair.mirror();
+  await pair.reached(running, (await source.put('balance', '100')).revision);
+  expect(await takeOver(target, signal)).toMatchObject({ record: { revision: 1 }, warnings: [] });
+  const lost = await source.put('balance', '90');
+  const { revision } = await target.put('balance', '5');
+  expect(revision).toBeGreaterThan(lost.revision + 2 ** 31);
+  expect(await running.ended).toMatchObject({ code: 'CONFLICT' });
+  for (const given of [{}, { overwrite: true }, { switchOver: true }]) {
+    expect(await pair.mirror(given).ended).toMatchObject({
+      message: expect.stringContaining('the target took over') as string,
+    });
+  }
+  // A repeated command changes nothing.
+  await takeOver(target, signal);
+  expect((await target.getWithRevision('balance')).revision).toBe(revision);
+  // The way back.
+  const back = { source: target, target: source, overwrite: true, switchOver: true };
+  expect(await pair.mirror(back).ended).toBeUndefined();
+  expect(await stateOf(source)).toEqual([['balance', '5']]);
+});
+
+test('a target whose first copy is incomplete does not take over', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  await fill(source, 600);
+  const dying = failing(target, (call) => (call === 3 ? Promise.reject(new Error('killed')) : undefined));
+  await pair.mirror({ target: dying }).ended;
+  await expect(takeOver(target, new AbortController().signal)).rejects.toThrow(
+    'never finished its first copy',
+  );
+});
+
+test('does not resume over what clients wrote to the target while it was stopped', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  await source.put('balance', '100');
+  await pair.bring();
+  await target.lock('of the target');
+  await source.put('balance', '95');
+  await pair.bring();
+  await source.put('balance', '90');
+  await target.put('balance', '5');
+  expect(await pair.mirror({ switchOver: true }).ended).toMatchObject({
+    code: 'CONFLICT',
+    message: expect.stringContaining('a client has written balance') as string,
   });
-  expect(await target.count({ prefix: 'k' })).toBe(10_001);
+  expect(await stateOf(target)).toEqual([['balance', '5']]);
 });
 
 test('a switch-over brings what is left and ends the mirror for good', async () => {

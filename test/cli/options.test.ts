@@ -89,6 +89,7 @@ describe('parsing', () => {
       'member transfer',
       'member move',
       'upgrade',
+      'raise-revision',
       'backup save',
       'export',
       'import',

@@ -10,6 +10,7 @@ import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { say, writeJson, writeLine } from '../terminal/output.js';
 import { bar, Progress } from '../terminal/progress.js';
 import { LineFault, parseEntryLine, type EntryLine } from './entry-lines.js';
+import { raiseOrWarn } from './raise.js';
 import { linesOf } from './text-lines.js';
 
 export interface ImportOptions {
@@ -17,6 +18,8 @@ export interface ImportOptions {
   readonly file: string;
   /** Which keys are written: all, those that do not exist, or those that are as they were at the export. */
   readonly only: 'all' | 'absent' | 'unchanged';
+  /** Do not raise the cluster's revision to the newest `modRevision` of the export. */
+  readonly keepRevision?: boolean;
   readonly json: boolean;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
@@ -44,7 +47,15 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   const { file, only, json } = options;
   // What can be read twice is looked through first: then nothing is written before all of it is right.
   let last = 0;
-  if (isFile(file)) for await (const { number } of entriesOf(options)) last = number;
+  let newest = 0;
+  if (isFile(file)) {
+    for await (const { number, modRevision = 0 } of entriesOf(options)) {
+      last = number;
+      newest = Math.max(newest, modRevision);
+    }
+  }
+  // --if-unchanged writes only keys whose revisions are this cluster's own.
+  let reached = options.keepRevision === true || only === 'unchanged' ? Infinity : 0;
   const counts: Counts = { written: 0, same: 0, left: 0 };
   let through = 0;
   const progress = json
@@ -52,6 +63,8 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
     : new Progress(`importing ${nameOf(file)}`, () => (last === 0 ? `line ${through}` : bar(through, last)));
   try {
     for await (const batch of batchesOf(entriesOf(options))) {
+      newest = Math.max(newest, ...batch.map(({ modRevision = 0 }) => modRevision));
+      if (newest > reached) reached = await raiseTo(client, newest, options);
       await writeBatch(client, batch, options, counts);
       through = batch.at(-1)?.number ?? through;
     }
@@ -66,6 +79,26 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   if (json) await writeJson(counts);
   else await writeLine(wordsOf(counts, only));
   if (only === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
+}
+
+/**
+ * Keeps later revisions, stamped keys and fencing tokens above those of the exporting cluster. Returns the
+ * revision up to which no further raise is needed.
+ */
+async function raiseTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<number> {
+  const { json, timeoutMs, signal } = options;
+  const current = async (): Promise<number> =>
+    (await client.countWithRevision({ start: 'a', end: 'a\0', timeoutMs, signal })).revision;
+  const before = await current();
+  if (before >= wanted) return before;
+  const warning = await raiseOrWarn(client, wanted, { timeoutMs, signal });
+  if (warning !== undefined) {
+    say(warning);
+    return Infinity;
+  }
+  const after = await current();
+  if (!json) say(`raised the revision from ${before} to ${after}, past the export's ${wanted}`);
+  return after;
 }
 
 function wordsOf({ written, same, left }: Counts, only: ImportOptions['only']): string {

@@ -43,6 +43,7 @@ function addExport(program: Command): void {
 interface ImportFlags extends ClientFlags {
   readonly ifAbsent?: boolean;
   readonly ifUnchanged?: boolean;
+  readonly keepRevision?: boolean;
 }
 
 function addImport(program: Command): void {
@@ -57,13 +58,19 @@ function addImport(program: Command): void {
       '--if-unchanged',
       'leave keys as they are that were written since the export; exit code 4 if any was',
     )
+    .option(
+      '--keep-revision',
+      "do not raise the cluster's revision past the newest modRevision of the export",
+    )
     .action(async (file: string, flags: ImportFlags) => {
-      const { ifAbsent, ifUnchanged, json = false, timeout: timeoutMs } = flags;
+      const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
       if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent and --if-unchanged exclude each other');
       const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
       const { importEntries }: typeof Import = await import('../backups/import.js');
       await interruptible(({ signal }) =>
-        withClient(flags, (client) => importEntries(client, { file, only, json, timeoutMs, signal })),
+        withClient(flags, (client) =>
+          importEntries(client, { file, only, keepRevision, json, timeoutMs, signal }),
+        ),
       );
     });
 }

@@ -3,6 +3,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { Option, type Command } from 'commander';
+import { KvorumError, type Kvorum } from '../../client/index.js';
 import type * as MirrorModule from '../mirror/mirror.js';
 import { systemEnv } from '../mirror/system-env.js';
 import { clusterNamed } from '../terminal/clusters.js';
@@ -27,6 +28,7 @@ interface MirrorFlags extends ClientFlags, RangeFlags {
   readonly toKey?: string;
   readonly overwrite?: boolean;
   readonly switchOver?: boolean;
+  readonly sourceLost?: boolean;
 }
 
 /** Between two lines of `--json`. */
@@ -58,30 +60,54 @@ export function addMirrorCommand(program: Command): void {
       '--switch-over',
       'end once the target has all that was written before this command, and leave it a cluster of its own',
     )
-    .action(async (flags: MirrorFlags) => {
-      const { Mirror }: typeof MirrorModule = await import('../mirror/mirror.js');
-      const [range, targetFlags] = [rangeOf(flags), targetOf(flags)];
-      const { overwrite = false, switchOver = false } = flags;
-      await interruptible(({ signal }) =>
-        withClient(
-          flags,
-          (source) =>
-            withClient(
-              targetFlags,
-              (target) => {
-                const options = { source, target, range, overwrite, switchOver, signal };
-                return follow(
-                  new Mirror({ ...options, writer: randomUUID(), env: systemEnv }),
-                  flags,
-                  signal,
-                );
-              },
-              { needsLeader: true },
-            ),
-          { needsLeader: true },
-        ),
-      );
+    .addOption(
+      new Option(
+        '--source-lost',
+        'switch over without the source: the target takes over with what it has, and no mirror writes to it again',
+      ).conflicts('overwrite'),
+    )
+    .action((flags: MirrorFlags) =>
+      interruptible(({ signal }) => (flags.sourceLost ? takeOver(flags, signal) : runMirror(flags, signal))),
+    );
+}
+
+async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
+  const { Mirror }: typeof MirrorModule = await import('../mirror/mirror.js');
+  const [range, targetFlags] = [rangeOf(flags), targetOf(flags)];
+  const { overwrite = false, switchOver = false } = flags;
+  const reached = { source: false };
+  const run = (source: Kvorum): Promise<void> => {
+    reached.source = true;
+    const options = { source, range, overwrite, switchOver, signal, writer: randomUUID(), env: systemEnv };
+    return withClient(targetFlags, (target) => follow(new Mirror({ ...options, target }), flags, signal), {
+      needsLeader: true,
     });
+  };
+  try {
+    await withClient(flags, run, { needsLeader: true });
+  } catch (error) {
+    if (!switchOver || reached.source || !KvorumError.is(error) || !error.retryable) throw error;
+    const { code, message, details } = error;
+    throw new KvorumError(
+      code,
+      `the source cannot be reached: ${message}; if it is lost, add --source-lost to switch over with what the target has`,
+      { details, cause: error },
+    );
+  }
+}
+
+async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
+  const takeOverModule = await import('../mirror/take-over.js');
+  const { record, warnings } = await withClient(targetOf(flags), (target) =>
+    takeOverModule.takeOver(target, signal),
+  );
+  const { phase, revision, partial } = record;
+  for (const warning of warnings) say(warning);
+  if (flags.json) await writeJson({ phase, revision, partial });
+  else
+    say(
+      `the target has taken over at revision ${revision} of the source; later writes to the source are not in it`,
+    );
 }
 
 /** How the target is reached: what flags say goes over what stands under a name. */
@@ -113,6 +139,7 @@ async function follow(
       say(`stopped ${wordsOf(mirror.progress())}; ${command} goes on there`);
     }
   }
+  if (mirror.warning !== undefined) say(mirror.warning);
   if (switchOver && !json) {
     say(`the target is a cluster of its own now; it was ${wordsOf(mirror.progress())}`);
   }

@@ -29,6 +29,25 @@ const waitingBytesMax = 4 * bytesMax;
 /** What a revision takes, and each of its keys, beside the bytes of keys and values. */
 const overheadBytes = 100;
 
+/** Splits writes into pieces that each fit into one transaction. */
+export function piecesOf(writes: readonly WriteStep[]): WriteStep[][] {
+  const pieces: WriteStep[][] = [];
+  let bytes = Infinity;
+  for (const step of writes) {
+    const stepBytes = Object.values(step).reduce<number>(
+      (sum, field) => sum + (field as Uint8Array).length,
+      0,
+    );
+    if (bytes + stepBytes > bytesMax || pieces.at(-1)?.length === writesMax) {
+      pieces.push([]);
+      bytes = 0;
+    }
+    pieces.at(-1)?.push(step);
+    bytes += stepBytes;
+  }
+  return pieces;
+}
+
 export class Backlog {
   private revisions: SourceRevision[] = [];
   /** Those that can be taken; a further one has not arrived as a whole. */

@@ -3,10 +3,12 @@
 // cannot be sure that nothing is missing it stops and says what to do.
 
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../../client/index.js';
+import { takeoverRevision } from '../../server/backup/takeover.js';
+import { raiseOrWarn } from '../backups/raise.js';
 import { escapeKey } from '../terminal/escapes.js';
 import { copySteps, isMirrored } from './copy.js';
 import { Follower } from './follow.js';
-import type { BacklogStep } from './backlog.js';
+import { piecesOf, type BacklogStep } from './backlog.js';
 import { entriesOf, Outages, type MirrorEnv } from './outages.js';
 import {
   overwriteAdvice,
@@ -14,6 +16,7 @@ import {
   rangeText,
   recordKey,
   refusalOf,
+  releasedError,
   type MirrorRecord,
 } from './record.js';
 import { MirrorTarget } from './target.js';
@@ -52,6 +55,8 @@ export interface MirrorProgress {
 }
 
 export class Mirror {
+  /** Set by a switch-over that could not raise the target's revision. */
+  warning: string | undefined;
   private readonly options: MirrorOptions;
   private readonly outages: Outages;
   private readonly target: MirrorTarget;
@@ -88,18 +93,30 @@ export class Mirror {
     } catch (error) {
       throw await this.explained(error);
     }
-    if (switchOver) await this.target.release();
+    if (switchOver) await this.switchOver();
+  }
+
+  /** Raises first: once the record is gone, a repeated command cannot tell what is left to do. */
+  private async switchOver(): Promise<void> {
+    const { target, signal } = this.options;
+    const revision = takeoverRevision((this.record as MirrorRecord).revision);
+    this.warning = await this.outages.untilAnswered('target', () =>
+      raiseOrWarn(target, revision, { signal }),
+    );
+    await this.target.release();
   }
 
   private async begin(): Promise<MirrorRecord> {
     const { range, overwrite, writer } = this.options;
     const value = await this.target.read();
+    const found = value && parseRecord(value);
+    if (found?.phase === 'released') throw releasedError(found);
     const wanted = { source: await this.sourceId(), range: rangeText(range) };
     if (value !== undefined && !overwrite) {
-      const record = parseRecord(value);
-      const refusal = refusalOf(record, wanted);
-      if (refusal !== undefined || record === undefined) throw refusal;
-      this.record = { ...record, writer };
+      const refusal = refusalOf(found, wanted);
+      if (refusal !== undefined || found === undefined) throw refusal;
+      await this.expectNoOtherWrites();
+      this.record = { ...found, writer };
       return this.record;
     }
     if (!overwrite) await this.expectEmpty();
@@ -120,7 +137,8 @@ export class Mirror {
     if (sourceId === targetId) {
       throw new KvorumError('IDENTITY', `source and target are one cluster, ${sourceId}`);
     }
-    if (entry !== undefined && parseRecord(entry.value)?.source === targetId) {
+    const ofSource = entry && parseRecord(entry.value);
+    if (ofSource?.source === targetId && ofSource.phase !== 'released') {
       const fact = 'the source is itself a mirror of the target, and each would follow the other';
       const advice = `end that mirror with --switch-over, or delete the key ${recordKey} of the source`;
       throw new KvorumError('IDENTITY', `${fact}: ${advice}`);
@@ -139,6 +157,21 @@ export class Mirror {
       const fact = `the target has keys of its own, such as ${escapeKey(entry.key)}`;
       const warning = 'if it was switched over to, it is in use and no mirror should write to it';
       throw new KvorumError('CONFLICT', `${fact}: ${warning}; ${overwriteAdvice}`);
+    }
+  }
+
+  /** Clients may have moved to the target while no mirror ran. Their writes were acknowledged. */
+  private async expectNoOtherWrites(): Promise<void> {
+    const { target, range, signal } = this.options;
+    const { revision: recordRevision, readRevision: revision } = this.target;
+    if (revision === recordRevision) return;
+    const keys = entriesOf(this.outages, 'target', target, { ...range, revision, keysOnly: true, signal });
+    for await (const entry of keys) {
+      if (entry.modRevision <= recordRevision || !isMirrored(entry)) continue;
+      throw new KvorumError(
+        'CONFLICT',
+        `a client has written ${escapeKey(entry.key)} in the target since the mirror stopped; if the target has taken over, release it with --switch-over --source-lost; ${overwriteAdvice}`,
+      );
     }
   }
 
@@ -165,12 +198,30 @@ export class Mirror {
     const { source, range, env, signal } = this.options;
     const record = this.record as MirrorRecord;
     if (until !== undefined && record.revision >= until) return;
-    const write = ({ writes, revision }: BacklogStep): Promise<void> =>
-      this.keep(writes, { ...record, revision }).catch((error: unknown) => {
-        throw tooLarge(error, writes.length, revision);
-      });
+    const write = (step: BacklogStep): Promise<void> => this.writeStep(step);
     this.follower = new Follower({ source, range, from: record.revision, until, env, signal, write });
     await this.follower.run();
+  }
+
+  /**
+   * In one transaction if it fits. Otherwise in pieces, and the record stays at the previous revision until the
+   * last one: a mirror that is restarted in between writes the whole revision again.
+   */
+  private async writeStep({ writes, revision }: BacklogStep): Promise<void> {
+    const before = this.record as MirrorRecord;
+    const isStillPartial = before.partial !== undefined && before.partial > revision;
+    const after = { ...before, revision, partial: isStillPartial ? before.partial : undefined };
+    try {
+      await this.keep(writes, after);
+    } catch (error) {
+      if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+      const pieces = piecesOf(writes);
+      for (const [at, piece] of pieces.entries()) {
+        // Each piece has a record of its own, by which a retry recognises that it was written.
+        const between = { ...before, partial: revision, writer: `${before.writer}/${at}` };
+        await this.keep(piece, at === pieces.length - 1 ? after : between);
+      }
+    }
   }
 
   private async keep(writes: BacklogStep['writes'], record: MirrorRecord): Promise<void> {
@@ -190,10 +241,4 @@ export class Mirror {
     const advice = 'a longer history.keepMs there gives more time';
     return new KvorumError('COMPACTED', `${fact} (${advice}); ${overwriteAdvice}`, { cause: error });
   }
-}
-
-function tooLarge(error: unknown, keys: number, revision: number): unknown {
-  if (!KvorumError.is(error, 'TOO_LARGE')) return error;
-  const fact = `revision ${revision} of the source changed ${keys} keys at once, more than a mirror can`;
-  return new KvorumError('TOO_LARGE', `${fact}: ${error.message}; ${overwriteAdvice}`, { cause: error });
 }

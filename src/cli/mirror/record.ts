@@ -16,13 +16,18 @@ export interface MirrorRecord {
   /** The id of the cluster that is copied. */
   readonly source: string;
   readonly range: RangeText;
-  readonly phase: 'copying' | 'following';
+  /** `released`: the target has taken over from a lost source, and no mirror may write to it. */
+  readonly phase: 'copying' | 'following' | 'released';
   /** Of the source: as of which keys are copied; or which the target equals. */
   readonly revision: number;
   /** While copying: all keys up to this one are there; `undefined`: none is. */
   readonly through: Uint8Array | undefined;
   /** Drawn by each process: two never write the same record. */
   readonly writer: string;
+  /** The target also holds a part of this later revision, which is too large for one transaction. */
+  readonly partial?: number | undefined;
+  /** Once released: the revision that the target is raised to. */
+  readonly raiseTo?: number | undefined;
 }
 
 export function rangeText(range: RangeSelection = {}): RangeText {
@@ -50,15 +55,19 @@ export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
   } catch {
     return undefined;
   }
-  const { source, range, phase, revision, writer } = fields;
+  const { source, range, phase, revision, writer, partial, raiseTo } = fields;
   const isRecord =
     typeof source === 'string' &&
     typeof range === 'object' &&
-    (phase === 'copying' || phase === 'following') &&
+    (phase === 'copying' || phase === 'following' || phase === 'released') &&
     typeof revision === 'number' &&
     typeof writer === 'string';
   if (!isRecord) return undefined;
-  return { source, range: range as RangeText, phase, revision, through: throughOf(fields), writer };
+  return {
+    ...{ source, range: range as RangeText, phase, revision, through: throughOf(fields), writer },
+    ...(typeof partial === 'number' ? { partial } : {}),
+    ...(typeof raiseTo === 'number' ? { raiseTo } : {}),
+  };
 }
 
 function throughOf({ through, throughBase64 }: Partial<Record<string, unknown>>): Uint8Array | undefined {
@@ -69,6 +78,14 @@ function throughOf({ through, throughBase64 }: Partial<Record<string, unknown>>)
 /** What ends every refusal to go on by itself. */
 export const overwriteAdvice =
   '--overwrite copies everything anew, and deletes from the target what the source does not have';
+
+/** Refuses a target that has taken over. `--overwrite` is not enough: it may stand in a service file. */
+export function releasedError({ source, revision }: MirrorRecord): KvorumError {
+  return new KvorumError(
+    'CONFLICT',
+    `the target took over from cluster ${source} at its revision ${revision}, and no mirror may write to it; to discard its data and mirror to it again, delete its key ${recordKey} and use --overwrite`,
+  );
+}
 
 /** Why a mirror cannot go on from the record; `undefined`: it can. */
 export function refusalOf(

@@ -9,6 +9,8 @@ import { encodeRecord, recordKey, type MirrorRecord } from './record.js';
 export class MirrorTarget {
   /** Of the target, at which it had the record; 0: there is none. */
   revision = 0;
+  /** The target's own revision at the last `read`. */
+  readRevision = 0;
   private readonly client: Kvorum;
   private readonly outages: Outages;
   private readonly signal: AbortSignal;
@@ -21,8 +23,12 @@ export class MirrorTarget {
 
   /** What the record holds; from now on nobody else may change it. */
   async read(): Promise<Uint8Array | undefined> {
-    const entry = await this.current();
+    const { client, signal } = this;
+    const { entry, revision } = await this.outages.untilAnswered('target', () =>
+      client.getWithRevision(recordKey, { signal }),
+    );
     this.revision = entry?.modRevision ?? 0;
+    this.readRevision = revision;
     return entry?.value;
   }
 
