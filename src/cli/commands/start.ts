@@ -131,8 +131,8 @@ async function runStart(flags: StartFlags): Promise<void> {
       // Before a large file is read in vain.
       (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
       (await import('../../server/members/local-folder.js')).checkNoMemberAt(dataDirectory);
-      const { openBackupFile } = await import('../../server/backup/file.js');
-      backup = await openBackupFile(flags.restore, stopping.signal);
+      const { openBackupToRestore } = await import('../../server/backup/file.js');
+      backup = await openBackupToRestore(flags.restore, dataDirectory, stopping.signal);
     }
     server = await startServer({
       nodeId: name,

@@ -1,17 +1,45 @@
 // The file that a node is to be restored from. Must never give a byte of a regular file that is cut off,
-// altered or of newer software: that is said before a data folder is made or opened.
+// altered or of newer software: that is reported before a store is made.
 
+import { existsSync, rmdirSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { damagedBackup, FrameReader } from '../../backup/frames.js';
 import { decodeHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { checkKnownLevel, thisSoftware } from '../../kv/format-level.js';
+import { NodeDisk } from '../../storage/disk/node-disk.js';
+import { makePrivateFolder } from '../../storage/folder/modes.js';
+import { markRestore, unmarkRestore } from './restore-marker.js';
 
 const pieceBytes = 262_144;
 
 /** To be read once, and closed in any case. */
 export interface BackupFile extends AsyncIterable<Uint8Array> {
   close(): Promise<void>;
+}
+
+/**
+ * As `openBackupFile`. Verifying a large file takes long, so the data directory is marked first: an interruption
+ * leaves the marker. A backup that is refused leaves the directory as it was.
+ */
+export async function openBackupToRestore(
+  path: string,
+  dataDirectory: string,
+  signal: AbortSignal,
+): Promise<BackupFile> {
+  const isNewDirectory = !existsSync(dataDirectory);
+  if (isNewDirectory) makePrivateFolder(dataDirectory, () => undefined);
+  const disk = new NodeDisk(dataDirectory);
+  const isNewMarker = markRestore(disk);
+  try {
+    return await openBackupFile(path, signal);
+  } catch (error) {
+    if (isNewMarker && !signal.aborted) {
+      unmarkRestore(disk);
+      if (isNewDirectory) rmdirSync(dataDirectory);
+    }
+    throw error;
+  }
 }
 
 /**

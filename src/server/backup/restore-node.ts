@@ -1,7 +1,7 @@
 // Makes the data folder of the first node of a restored cluster: a store out of the backup, and the record of
 // a new cluster whose only voter is this node. The others of the cluster file are taken in by it once it
-// runs, and get everything from it. A crash on the way leaves no member: the next start with the same backup
-// begins anew.
+// runs, and get everything from it. A crash on the way leaves no member: the next start with a backup begins
+// anew, and one without is refused (restore-marker.ts).
 
 import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
@@ -15,6 +15,7 @@ import { readFormationRecord, writeFormationRecord } from '../life/formation-rec
 import { fieldLimits } from '../../wire/limits.js';
 import { ClusterSecret } from '../peers/secret.js';
 import { systemClock } from '../platform.js';
+import { markRestore, unmarkRestore } from './restore-marker.js';
 import { restoreStore, type RestoredStore } from './restore.js';
 
 export interface RestoreNodeOptions {
@@ -72,6 +73,7 @@ export function checkNoMember(disk: Disk): void {
 export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const { disk, stores, entropy, nodeId, address, others, backup } = options;
   checkNoMember(disk);
+  markRestore(disk);
   const { instanceId } = openDataFolder({ disk, entropy, nodeId });
   const { formatLevel, header } = await restoreFirstStore(stores, backup);
   const clusterId = toHex(entropy.bytes(idBytes));
@@ -79,6 +81,7 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const formation = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
   const secret = ClusterSecret.draw(entropy);
   writeFormationRecord(disk, { state: 'forming', formation, secret, admits: others });
+  unmarkRestore(disk);
 }
 
 /** Makes the store that an empty node begins with. */
