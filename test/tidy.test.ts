@@ -46,12 +46,17 @@ const importTable: Readonly<Record<string, FolderRule>> = {
   },
   certificates: { code: ['base'], modules: ['node:crypto', 'node:net', 'node:path'] },
   backup: { code: ['base'], types: ['kv'], files: [storeLimits], modules: ['node:zlib'] },
+  legacy: {
+    code: ['base', 'kv', 'storage', 'backup'],
+    types: ['raft'],
+    modules: ['node:fs', 'node:path', 'level', 'msgpackr'],
+  },
   transport: {
     code: ['base', 'wire', 'certificates'],
     modules: ['node:crypto', 'node:http', 'node:https', 'node:net', 'node:stream', 'node:tls', 'ws'],
   },
   server: {
-    code: ['base', 'raft', 'kv', 'wire', 'storage', 'certificates', 'transport', 'backup'],
+    code: ['base', 'raft', 'kv', 'wire', 'storage', 'certificates', 'transport', 'backup', 'legacy'],
     modules: ['node:*', 'pino', 'prom-client', 'zod'],
   },
   client: {

@@ -49,6 +49,7 @@ const fields: Readonly<Record<keyof BackupHeader, Check>> = {
   savedMs: isCount,
   contentHash: (value) => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value),
   supersededBytes: isCount,
+  keepsRevisions: (value) => value === undefined || typeof value === 'boolean',
 };
 
 const names = Object.keys(fields) as (keyof BackupHeader)[];
@@ -70,6 +71,7 @@ export function decodeHeader(bytes: Uint8Array): BackupHeader | string {
   const header = given as Readonly<Record<string, unknown>>;
   const wrong = names.find((name) => !fields[name](header[name]));
   if (wrong !== undefined) return `its header has no valid "${wrong}"`;
-  const known = Object.fromEntries(names.map((name) => [name, header[name]])) as unknown as BackupHeader;
+  const present = names.filter((name) => header[name] !== undefined);
+  const known = Object.fromEntries(present.map((name) => [name, header[name]])) as unknown as BackupHeader;
   return known.compactedRevision > known.revision ? 'its header compacts more than was written' : known;
 }

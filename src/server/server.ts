@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Disk, Report } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { thisSoftware } from '../kv/format-level.js';
+import { refuseLegacyDirectory } from '../legacy/directory.js';
 import { lockDataFolder, type FolderLock } from '../storage/folder/folder-lock.js';
 import { makePrivateFolder } from '../storage/folder/modes.js';
 import { LevelStores } from '../storage/level/stores.js';
@@ -19,6 +20,7 @@ import { addressFault } from './config/address.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
+import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Entrance, loadTls, type EntranceOptions, type LoadedTls } from './entrance.js';
 import type { NodeEvent } from './events.js';
@@ -119,6 +121,8 @@ export async function startServer(given: ServerOptions): Promise<RunningServer> 
   const options: ResolvedOptions = { ...given, cluster: completeCluster(given.cluster) };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
+  // Before the lock is taken, which writes to the directory.
+  refuseLegacyDirectory(options.dataDirectory);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
   const listen = listenOf(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
@@ -350,6 +354,7 @@ async function memberIdIn(
       const others = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
       await restoreNode({ disk, stores, entropy: systemEntropy, nodeId: name, address, others, backup });
     }
+    checkNoUnfinishedRestore(disk);
     if (join !== undefined && readOwnFolder(disk) === undefined) {
       const own = { address, formatLevelMax: thisSoftware.formatLevelMax };
       await joinCluster({ disk, entropy: systemEntropy, name }, own, join);

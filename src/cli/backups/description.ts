@@ -33,6 +33,9 @@ export function factsOf({ bytes, header, totals }: ReadBackup, nowMs: number): s
     ['saved', `${dateOf(header.savedMs)}, ${ageOf(nowMs - header.savedMs)} ago`],
     ['revision', String(revision)],
     ['history', history],
+    ...(header.keepsRevisions === true
+      ? [['migration', 'from release a046669: a restore keeps the revisions']]
+      : []),
     ['log', `up to entry ${index} of term ${term}, written ${dateOf(header.wallTimeMs)}`],
     ...uncommittedRows(header),
     ['format level', String(formatLevel)],

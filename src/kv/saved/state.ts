@@ -20,4 +20,6 @@ export interface SavedState {
   readonly contentHash: string;
   /** Of all that was ever superseded, estimated. */
   readonly supersededBytes: number;
+  /** A restore keeps the revision numbers. Set only in backups that migrate data of release a046669. */
+  readonly keepsRevisions?: boolean;
 }

@@ -3,7 +3,7 @@
 // compacted; sessions and leases are over, and what was written under a lease is deleted, as it is whenever
 // one ends; cluster time is later than any session could have lived. Must never make a store of a part of
 // what was saved: what is missing in between shows by the numbers of versions, what is missing elsewhere by
-// the hash of all keys.
+// the hash of all keys. A migration from release a046669 (`keepsRevisions`) keeps the revision numbers.
 
 import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
@@ -97,9 +97,11 @@ export class SavedWriter {
     checkKnownLevel(saved.formatLevel, software, 'the backup is of');
     this.store = store;
     this.saved = saved;
-    this.raisedBy = marginAfterLoss(saved.revision, wallTimeMs);
-    // Below it a state knows of no compaction, and there is one now.
-    this.formatLevel = Math.max(saved.formatLevel, software.commandLevels.compact);
+    const isMigration = saved.keepsRevisions === true;
+    this.raisedBy = isMigration ? 0 : marginAfterLoss(saved.revision, wallTimeMs);
+    // A restore compacts, which needs its level. A migrated cluster has no older nodes, so it starts like a new one.
+    const levelMin = isMigration ? software.formatLevelMax : software.commandLevels.compact;
+    this.formatLevel = Math.max(saved.formatLevel, levelMin);
     this.compactedRevision = saved.compactedRevision + this.raisedBy;
     this.clusterTimeMs = saved.clusterTimeMs + passedMs;
     this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);

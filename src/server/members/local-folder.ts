@@ -2,6 +2,7 @@
 // nothing is written.
 
 import { KvorumError } from '../../base/errors.js';
+import { refuseLegacyDirectory } from '../../legacy/directory.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
 import { checkNoMember } from '../backup/restore-node.js';
@@ -12,11 +13,13 @@ import { makeToken, tokenLife } from './token.js';
 
 /** As `readOwnFolder`. */
 export function ownFolderAt(dataDirectory: string): OwnFolder | undefined {
+  refuseLegacyDirectory(dataDirectory);
   return readOwnFolder(new NodeDisk(dataDirectory));
 }
 
 /** As `checkNoMember`. */
 export function checkNoMemberAt(dataDirectory: string): void {
+  refuseLegacyDirectory(dataDirectory);
   checkNoMember(readOnlyDisk(new NodeDisk(dataDirectory)));
 }
 

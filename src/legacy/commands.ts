@@ -1,0 +1,96 @@
+// Decodes the log entries of release a046669. A payload is little endian: u8 format (1), f64 cluster time, f64
+// wall time, u32 count, then each command as a u32 length and a MessagePack array.
+
+import { Unpackr } from 'msgpackr';
+import { asBuffer, toByteString, type ByteString } from '../base/bytes.js';
+import { KvorumError } from '../base/errors.js';
+import type { LogEntry } from '../raft/types.js';
+import type { LegacyStamp } from './sessions.js';
+
+/** `ifRevision`: the modRevision that the key must have; 0: it must not exist. */
+export type LegacyOperation =
+  | {
+      readonly kind: 'put';
+      readonly key: ByteString;
+      readonly value: Uint8Array;
+      readonly ifRevision?: number;
+    }
+  | { readonly kind: 'delete'; readonly key: ByteString; readonly ifRevision?: number }
+  | { readonly kind: 'deleteRange'; readonly start: ByteString; readonly end: ByteString | undefined }
+  | { readonly kind: 'closeSession' };
+
+export type LegacyCommand =
+  | { readonly kind: 'client'; readonly stamp: LegacyStamp; readonly operation: LegacyOperation }
+  | { readonly kind: 'expireSessions' };
+
+export interface LegacyBatch {
+  readonly clusterTimeMs: number;
+  readonly wallTimeMs: number;
+  readonly commands: readonly LegacyCommand[];
+}
+
+const headerBytes = 21;
+const unpackr = new Unpackr({ useRecords: false, int64AsType: 'number' });
+
+/** Throws `CORRUPT`. */
+export function decodeBatch({ index, payload }: Pick<LogEntry, 'index' | 'payload'>): LegacyBatch {
+  const bytes = asBuffer(payload);
+  try {
+    if (bytes[0] !== 1) throw new Error(`unknown format ${bytes[0]}`);
+    const commands: LegacyCommand[] = [];
+    let at = headerBytes;
+    for (let left = bytes.readUInt32LE(17); left > 0; left--) {
+      const end = at + 4 + bytes.readUInt32LE(at);
+      commands.push(commandOf(unpackr.unpack(bytes.subarray(at + 4, end)) as unknown[]));
+      at = end;
+    }
+    if (at !== bytes.length) throw new Error(`its commands take ${at} of ${bytes.length} bytes`);
+    return { clusterTimeMs: bytes.readDoubleLE(1), wallTimeMs: bytes.readDoubleLE(9), commands };
+  } catch (cause) {
+    throw new KvorumError('CORRUPT', `log entry ${index} cannot be decoded: ${(cause as Error).message}`, {
+      cause,
+    });
+  }
+}
+
+function commandOf([kind, id, createdMs, sequence, acknowledged, ...operation]: unknown[]): LegacyCommand {
+  if (kind === 2) return { kind: 'expireSessions' };
+  if (kind !== 1) throw new Error(`unknown command ${String(kind)}`);
+  const stamp = {
+    sessionId: textOf(id),
+    createdMs: countOf(createdMs),
+    sequence: countOf(sequence),
+    acknowledgedThrough: countOf(acknowledged),
+  };
+  return { kind: 'client', stamp, operation: operationOf(operation) };
+}
+
+function operationOf([kind, first, second, third]: unknown[]): LegacyOperation {
+  if (kind === 1) return { kind: 'put', key: textOf(first), value: bytesOf(second), ...conditionOf(third) };
+  if (kind === 2) return { kind: 'delete', key: textOf(first), ...conditionOf(second) };
+  if (kind === 3) {
+    return { kind: 'deleteRange', start: textOf(first), end: second === null ? undefined : textOf(second) };
+  }
+  if (kind === 4) return { kind: 'closeSession' };
+  throw new Error(`unknown operation ${String(kind)}`);
+}
+
+function conditionOf(field: unknown): { readonly ifRevision?: number } {
+  if (field === null) return {};
+  if (!Array.isArray(field) || field[0] !== 1) throw new Error('unknown condition');
+  return { ifRevision: countOf(field[1]) };
+}
+
+function bytesOf(field: unknown): Uint8Array {
+  if (field instanceof Uint8Array) return field;
+  throw new Error('a field is not binary');
+}
+
+function textOf(field: unknown): ByteString {
+  return toByteString(bytesOf(field));
+}
+
+function countOf(field: unknown): number {
+  if (typeof field === 'number' && Number.isSafeInteger(field) && field >= 0) return field;
+  throw new Error('a field is not an integer from 0 to 2^53-1');
+}

@@ -1,0 +1,75 @@
+// Recognises a data directory of release a046669 and reads its JSON files. Never writes to it.
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { KvorumError } from '../base/errors.js';
+import { NodeDisk } from '../storage/disk/node-disk.js';
+import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
+import { readJsonFile } from '../storage/folder/json-file.js';
+
+export interface LegacyMember {
+  readonly nodeId: string;
+  readonly clusterId: string;
+}
+
+const fileFormatVersion = 1;
+
+/** Either file is enough, so that a directory with one corrupt file is still recognised and left alone. */
+export function isLegacyDirectory(dataDirectory: string): boolean {
+  return ['identity.json', 'cluster.json'].some((name) => {
+    try {
+      return /^\{\s*"formatVersion": 1,/.test(readFileSync(join(dataDirectory, name), 'latin1'));
+    } catch {
+      return false;
+    }
+  });
+}
+
+/** Throws `CORRUPT` for a missing or corrupt file, and `CONFIG` if the node never joined a cluster. */
+export function readLegacyMember(dataDirectory: string): LegacyMember {
+  const disk = readOnlyDisk(new NodeDisk(dataDirectory));
+  const nodeId = readJsonFile(disk, 'identity.json', fileFormatVersion)?.['nodeId'];
+  if (typeof nodeId !== 'string') throw missingFile(dataDirectory, 'identity.json');
+  const record = readJsonFile(disk, 'cluster.json', fileFormatVersion);
+  if (record === undefined && disk.existsSync('current.json'))
+    throw missingFile(dataDirectory, 'cluster.json');
+  if (record?.['state'] !== 'formed') {
+    throw new KvorumError(
+      'CONFIG',
+      `${dataDirectory} was created by release a046669 for a node that never joined a cluster: it holds no data, remove it`,
+    );
+  }
+  // Without it, a store that a snapshot has replaced could be taken for the current one.
+  if (record['namesPair'] === true && !disk.existsSync('current.json')) {
+    throw missingFile(dataDirectory, 'current.json');
+  }
+  const { clusterId } = record['formation'] as { readonly clusterId: string };
+  return { nodeId, clusterId };
+}
+
+/** Throws `FORMAT` with the migration steps for a directory of release a046669, or as `readLegacyMember`. */
+export function refuseLegacyDirectory(dataDirectory: string): void {
+  if (!isLegacyDirectory(dataDirectory)) return;
+  const { nodeId } = readLegacyMember(dataDirectory);
+  const steps = [
+    `${dataDirectory} holds data of release a046669, which must be migrated; nothing was changed.`,
+    '1. Stop all nodes.',
+    `2. Save a majority of them, each to its own file: kvorum backup save ${nodeId}.backup --data-dir ${dataDirectory}`,
+    '3. Find the backup with the highest term and index: kvorum backup verify FILES',
+    '4. Restore that one: start every node on an empty data directory, the one with the smallest id with --restore FILE.',
+    'Keys, history, versions and revisions stay the same. See docs/upgrading.md.',
+  ];
+  throw new KvorumError('FORMAT', steps.join('\n'), {
+    details: { path: 'identity.json', found: fileFormatVersion, known: 2 },
+  });
+}
+
+function missingFile(dataDirectory: string, name: string): KvorumError {
+  return new KvorumError(
+    'CORRUPT',
+    `${join(dataDirectory, name)} is missing: use another node's data directory`,
+    {
+      details: { path: name },
+    },
+  );
+}

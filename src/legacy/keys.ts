@@ -1,0 +1,111 @@
+// The live keys during a migration, and the versions that the end of the log adds, in a scratch database so that
+// memory stays bounded. Calls must not overlap: no iterator may be open during a write (google/leveldb#320).
+
+import { Level } from 'level';
+import { decodeVersions, encodeVersions } from '../backup/bodies.js';
+import { asBuffer, fromByteString, type ByteString } from '../base/bytes.js';
+import type { SavedVersion } from '../kv/saved/types.js';
+import { ContentHash, hashHex, hashRecord } from '../kv/state-hash.js';
+
+export interface LiveKey {
+  readonly revision: number;
+  readonly createRevision: number;
+  readonly version: number;
+  readonly hash: readonly [high: number, low: number];
+}
+
+const batchBytes = 4 * 1_048_576;
+/** Estimated memory of a pending change beside its key and value. */
+const changeBytes = 200;
+
+export class ScratchKeys {
+  private readonly database: Level<Buffer, Buffer>;
+  private readonly content = new ContentHash();
+  /** Not written yet; `undefined`: deleted. */
+  private readonly pending = new Map<ByteString, LiveKey | undefined>();
+  private pendingVersions: SavedVersion[] = [];
+  private pendingBytes = 0;
+  private versionBatches = 0;
+
+  private constructor(database: Level<Buffer, Buffer>) {
+    this.database = database;
+  }
+
+  static async create(directory: string): Promise<ScratchKeys> {
+    const database = new Level<Buffer, Buffer>(directory, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
+    await database.open();
+    return new ScratchKeys(database);
+  }
+
+  get contentHash(): string {
+    return hashHex(this.content.high, this.content.low);
+  }
+
+  get isFull(): boolean {
+    return this.pendingBytes >= batchBytes;
+  }
+
+  get(key: ByteString): LiveKey | undefined {
+    if (this.pending.has(key)) return this.pending.get(key);
+    const record = this.database.getSync(storeKey(`L/${key}`));
+    return record && (JSON.parse(record.toString()) as LiveKey);
+  }
+
+  /** Makes the version the newest of its key. `before`: what `get` returns for the key. */
+  apply(next: SavedVersion, before: LiveKey | undefined): void {
+    const { key, value, revision, createRevision, version } = next;
+    if (before !== undefined) this.content.subtract(...before.hash);
+    const hash = next.deleted ? undefined : hashRecord(key, value, createRevision, revision, version, 0);
+    if (hash !== undefined) this.content.add(...hash);
+    this.pending.set(key, hash && { revision, createRevision, version, hash });
+    this.pendingBytes += changeBytes + key.length;
+  }
+
+  /** As `apply`, for a version that the old store does not hold: `appended` lists it. */
+  append(next: SavedVersion, before: LiveKey | undefined): void {
+    this.apply(next, before);
+    this.pendingVersions.push(next);
+    this.pendingBytes += next.value.length;
+  }
+
+  /** The first `limit` live keys from `start` to before `end`. */
+  async range(start: ByteString, end: ByteString | undefined, limit: number): Promise<ByteString[]> {
+    await this.flush();
+    const bounds = {
+      gte: storeKey(`L/${start}`),
+      lt: storeKey(end === undefined ? 'L0' : `L/${end}`),
+      limit,
+    };
+    return (await this.database.keys(bounds).all()).map((key) => key.toString('latin1', 2));
+  }
+
+  async flush(): Promise<void> {
+    const batch = this.database.batch();
+    for (const [key, live] of this.pending) {
+      if (live === undefined) batch.del(storeKey(`L/${key}`));
+      else batch.put(storeKey(`L/${key}`), Buffer.from(JSON.stringify(live)));
+    }
+    if (this.pendingVersions.length > 0) {
+      batch.put(storeKey(`V/${this.versionBatches++}`), asBuffer(encodeVersions(this.pendingVersions)));
+    }
+    await batch.write();
+    this.pending.clear();
+    this.pendingVersions = [];
+    this.pendingBytes = 0;
+  }
+
+  /** The appended versions in order, as far as they were flushed. */
+  *appended(): Generator<SavedVersion[], void> {
+    for (let number = 0; number < this.versionBatches; number++) {
+      yield decodeVersions(this.database.getSync(storeKey(`V/${number}`)) as Buffer);
+    }
+  }
+
+  close(): Promise<void> {
+    return this.database.close();
+  }
+}
+
+export function storeKey(key: ByteString): Buffer {
+  return asBuffer(fromByteString(key));
+}

@@ -1,0 +1,94 @@
+// Decodes the store records of release a046669 (store format 2). All numbers are big endian, and every record
+// is verified against its check.
+
+import { numberAt, type ByteString } from '../base/bytes.js';
+import { KvorumError } from '../base/errors.js';
+import { Hash64 } from '../base/hash.js';
+import type { SavedVersion } from '../kv/saved/types.js';
+import { hashDeletion, hashHex, hashRecord } from '../kv/state-hash.js';
+import type { LegacySession } from './sessions.js';
+
+export interface LegacyApplied {
+  readonly index: number;
+  readonly term: number;
+  readonly contentHash: string;
+  readonly revision: number;
+  readonly clusterTimeMs: number;
+  readonly wallTimeMs: number;
+}
+
+export const appliedKey: ByteString = 'M/applied';
+export const historyRange = { gt: 'V/', lt: 'V0' } as const;
+export const sessionRange = { gt: 'S/', lt: 'S0' } as const;
+
+const storeFormatVersion = 2;
+const checkBytes = 4;
+
+/** u32 format, u64 index, u64 term, u64 state hash, u64 content hash, u64 revision, u64 and u64 times. */
+export function decodeApplied(record: Buffer): LegacyApplied {
+  if (record.length !== 64 || !isSealed(record)) throw corruptRecord(appliedKey);
+  const format = record.readUInt32BE(0);
+  if (format !== storeFormatVersion) {
+    throw new KvorumError('FORMAT', `the store has format ${format}; only format 2 can be migrated`);
+  }
+  return {
+    index: numberAt(record, 4),
+    term: numberAt(record, 12),
+    contentHash: hashHex(record.readUInt32BE(28), record.readUInt32BE(32)),
+    revision: numberAt(record, 36),
+    clusterTimeMs: numberAt(record, 44),
+    wallTimeMs: numberAt(record, 52),
+  };
+}
+
+/**
+ * Key: `V/`, u64 revision, u32 sub. Record: u8 kind (1: put, 2: deletion), u64 previous revision, u32 previous
+ * sub, u64 createRevision, u64 version, u64 leaseId (always 0), u16 key length, u32 check, key, value.
+ */
+export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
+  if (storeKey.length !== 14 || record.length < 43) throw corruptRecord(storeKey.toString('latin1'));
+  const [revision, sub] = [numberAt(storeKey, 2), storeKey.readUInt32BE(10)];
+  const valueAt = 43 + record.readUInt16BE(37);
+  const key = record.toString('latin1', 43, valueAt);
+  const value = record.subarray(valueAt);
+  const deleted = record[0] === 2;
+  const [createRevision, version] = [numberAt(record, 13), numberAt(record, 21)];
+  const [high, low] = deleted
+    ? hashDeletion(key, revision)
+    : hashRecord(key, value, createRevision, revision, version, 0);
+  const check = new Hash64(high, low)
+    .number(numberAt(record, 1))
+    .number(record.readUInt32BE(9))
+    .number(deleted ? -key.length - 1 : key.length);
+  if (check.words()[1] !== record.readUInt32BE(39)) throw corruptRecord(`V/${revision}.${sub}`);
+  return { revision, sub, key, deleted, value, createRevision, version, leaseId: 0 };
+}
+
+/**
+ * u64 created, u64 deadline, u64 acknowledgedThrough, u8 closed, u32 count, then 15 bytes per outcome, which
+ * begin with its sequence as a u16 above acknowledgedThrough.
+ */
+export function decodeSession(storeKey: ByteString, record: Buffer): LegacySession {
+  if (record.length < 29 + checkBytes || !isSealed(record)) throw corruptRecord(storeKey);
+  const acknowledgedThrough = numberAt(record, 16);
+  const executed = new Set<number>();
+  for (let at = 29; at < record.length - checkBytes; at += 15) {
+    executed.add(acknowledgedThrough + record.readUInt16BE(at));
+  }
+  return {
+    createdMs: numberAt(record, 0),
+    deadlineMs: numberAt(record, 8),
+    acknowledgedThrough,
+    closed: record[24] === 1,
+    executed,
+  };
+}
+
+function isSealed(record: Buffer): boolean {
+  const end = record.length - checkBytes;
+  return record.readUInt32BE(end) === new Hash64().bytes(record.subarray(0, end)).words()[1];
+}
+
+function corruptRecord(name: ByteString): KvorumError {
+  return new KvorumError('CORRUPT', `the record ${JSON.stringify(name)} does not match its checksum`);
+}

@@ -1,0 +1,112 @@
+// The session table of release a046669, reduced to one question: did that release execute a logged command? A log
+// also holds retries and commands of expired sessions, and replaying those would invent writes.
+
+import type { ByteString } from '../base/bytes.js';
+
+export interface LegacyStamp {
+  readonly sessionId: ByteString;
+  /** In cluster time. */
+  readonly createdMs: number;
+  readonly sequence: number;
+  readonly acknowledgedThrough: number;
+}
+
+export interface LegacySession {
+  readonly createdMs: number;
+  deadlineMs: number;
+  acknowledgedThrough: number;
+  closed: boolean;
+  /** Executed sequences above `acknowledgedThrough`. */
+  readonly executed: Set<number>;
+}
+
+const ttlMs = 60_000;
+const aheadMsMax = 300_000;
+const sessionsMax = 10_000;
+const sequenceWindow = 4_096;
+const tableBytesMax = 64 * 1_048_576;
+/** A session with fewer outcomes is served even when the table is full. */
+const outcomesAlways = 64;
+const sessionBytes = 256;
+const outcomeBytes = 96;
+
+export class LegacySessions {
+  private readonly sessions = new Map<ByteString, LegacySession>();
+  private bytes = 0;
+  private openCount = 0;
+
+  add(id: ByteString, session: LegacySession): void {
+    this.sessions.set(id, session);
+    this.bytes += sessionBytes + outcomeBytes * session.executed.size;
+    if (!session.closed) this.openCount++;
+  }
+
+  /** Updates the table for one command, and returns whether the command is executed. */
+  admit(stamp: LegacyStamp, nowMs: number, closes: boolean): boolean {
+    const { sessionId, createdMs, sequence } = stamp;
+    const acknowledged = Math.min(stamp.acknowledgedThrough, sequence - 1);
+    let session = this.sessions.get(sessionId);
+    if (session?.closed === true) return false;
+    const isNew = session === undefined ? this.mayOpen(stamp, nowMs) : this.mayRun(session, stamp, closes);
+    if (session === undefined) {
+      if (!isNew) return false;
+      session = { createdMs, deadlineMs: 0, acknowledgedThrough: 0, closed: false, executed: new Set() };
+      this.add(sessionId, session);
+    }
+    session.deadlineMs = Math.max(session.createdMs, nowMs) + ttlMs;
+    this.acknowledge(session, acknowledged);
+    if (!isNew) return false;
+    if (closes) {
+      this.close(sessionId, session, nowMs);
+    } else {
+      session.executed.add(sequence);
+      this.bytes += outcomeBytes;
+    }
+    return true;
+  }
+
+  expire(nowMs: number): void {
+    for (const [id, session] of this.sessions) if (session.deadlineMs <= nowMs) this.remove(id, session);
+  }
+
+  private mayOpen({ sequence, createdMs }: LegacyStamp, nowMs: number): boolean {
+    const ageMs = nowMs - createdMs;
+    if (sequence !== 1 || ageMs >= ttlMs || ageMs < -aheadMsMax) return false;
+    return this.openCount < sessionsMax && this.bytes + sessionBytes + outcomeBytes <= tableBytesMax;
+  }
+
+  private mayRun(session: LegacySession, stamp: LegacyStamp, closes: boolean): boolean {
+    const { sequence } = stamp;
+    if (sequence <= session.acknowledgedThrough || session.executed.has(sequence)) return false;
+    const acknowledged = Math.max(
+      session.acknowledgedThrough,
+      Math.min(stamp.acknowledgedThrough, sequence - 1),
+    );
+    if (sequence > acknowledged + sequenceWindow) return false;
+    const isFull = this.bytes + outcomeBytes > tableBytesMax;
+    return !isFull || closes || session.executed.size < outcomesAlways;
+  }
+
+  private acknowledge(session: LegacySession, through: number): void {
+    if (through <= session.acknowledgedThrough) return;
+    session.acknowledgedThrough = through;
+    for (const sequence of session.executed) {
+      if (sequence > through) continue;
+      session.executed.delete(sequence);
+      this.bytes -= outcomeBytes;
+    }
+  }
+
+  /** A closed session stays until its first sequence is too old to open it again. */
+  private close(id: ByteString, session: LegacySession, nowMs: number): void {
+    this.remove(id, session);
+    const deadlineMs = session.createdMs + ttlMs;
+    if (deadlineMs > nowMs) this.add(id, { ...session, deadlineMs, closed: true, executed: new Set() });
+  }
+
+  private remove(id: ByteString, session: LegacySession): void {
+    this.sessions.delete(id);
+    this.bytes -= sessionBytes + outcomeBytes * session.executed.size;
+    if (!session.closed) this.openCount--;
+  }
+}

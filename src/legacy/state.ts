@@ -1,0 +1,261 @@
+// The state of a node of release a046669 at the end of its log: verifies the history in a copy of its store,
+// replays the log entries after it by that release's rules, and lists every version for a backup.
+
+import { Level } from 'level';
+import { assertNever } from '../base/assert.js';
+import type { ByteString } from '../base/bytes.js';
+import { KvorumError } from '../base/errors.js';
+import type { SavedState } from '../kv/saved/state.js';
+import type { SavedPart, SavedVersion } from '../kv/saved/types.js';
+import { findStoreDamage } from '../storage/level/check.js';
+import type { ReadOnlyWal } from '../storage/wal/read-only-wal.js';
+import { decodeBatch, type LegacyBatch, type LegacyOperation } from './commands.js';
+import { ScratchKeys, storeKey, type LiveKey } from './keys.js';
+import {
+  appliedKey,
+  decodeApplied,
+  decodeSession,
+  decodeVersion,
+  historyRange,
+  sessionRange,
+  type LegacyApplied,
+} from './records.js';
+import { LegacySessions } from './sessions.js';
+
+export interface LegacyPaths {
+  /** The store in the data directory. Only named in errors. */
+  readonly original: string;
+  /** A copy of it, which LevelDB may change. */
+  readonly copy: string;
+  /** A directory that does not exist yet. */
+  readonly scratch: string;
+}
+
+type Database = Level<Buffer, Buffer>;
+
+const pageBytes = 1_048_576;
+/** A range delete over either limit has no effect. */
+const deleteKeysMax = 10_000;
+const deleteKeyBytesMax = 8 * 1_048_576;
+const nothingApplied: LegacyApplied = {
+  ...{ index: 0, term: 0, revision: 0 },
+  ...{ contentHash: '0'.repeat(16), clusterTimeMs: 0, wallTimeMs: 0 },
+};
+
+export class LegacyState {
+  private readonly store: Database;
+  private readonly keys: ScratchKeys;
+  private readonly sessions = new LegacySessions();
+  private applied = nothingApplied;
+  private revision = 0;
+
+  private constructor(store: Database, keys: ScratchKeys) {
+    this.store = store;
+    this.keys = keys;
+  }
+
+  /** Opens and verifies the store. Rejects with `CORRUPT`, `FORMAT` or `DISK`. */
+  static async open({ original, copy, scratch }: LegacyPaths): Promise<LegacyState> {
+    const opened: { close(): Promise<void> }[] = [];
+    try {
+      const damage = await findStoreDamage(copy);
+      if (damage !== undefined) throw new KvorumError('CORRUPT', damage);
+      const encodings = { keyEncoding: 'buffer', valueEncoding: 'buffer' };
+      const store: Database = new Level(copy, { ...encodings, createIfMissing: false });
+      opened.push(store);
+      await store.open();
+      const keys = await ScratchKeys.create(scratch);
+      opened.push(keys);
+      const state = new LegacyState(store, keys);
+      await state.load();
+      return state;
+    } catch (error) {
+      for (const database of opened) await database.close();
+      throw storeError(original, error);
+    }
+  }
+
+  /** The last log entry that the state includes. */
+  get appliedIndex(): number {
+    return this.applied.index;
+  }
+
+  /** Applies every entry after `appliedIndex`, committed or not. Rejects with `CORRUPT` or `DISK`. */
+  async replay(log: Pick<ReadOnlyWal, 'lastIndex' | 'entriesFrom'>): Promise<void> {
+    while (this.applied.index < log.lastIndex) {
+      for (const entry of log.entriesFrom(this.applied.index + 1, pageBytes)) {
+        if (entry.kind === 'command') await this.applyBatch(decodeBatch(entry));
+        this.applied = { ...this.applied, index: entry.index, term: entry.term };
+      }
+    }
+    await this.keys.flush();
+  }
+
+  savedState(currentOnly: boolean): SavedState {
+    const { revision } = this;
+    return {
+      ...this.applied,
+      revision,
+      contentHash: this.keys.contentHash,
+      compactedRevision: currentOnly ? revision : 0,
+      formatLevel: 1,
+      supersededBytes: 0,
+      keepsRevisions: true,
+    };
+  }
+
+  /** Every version in order, or only the live ones. */
+  async *parts(currentOnly: boolean): AsyncGenerator<SavedPart, void> {
+    const isLive = ({ key, revision }: SavedVersion): boolean => this.keys.get(key)?.revision === revision;
+    for (const pages of [this.history(), this.keys.appended()]) {
+      for await (const page of pages)
+        yield { kind: 'versions', versions: currentOnly ? page.filter(isLive) : page };
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.keys.close();
+    await this.store.close();
+  }
+
+  private async load(): Promise<void> {
+    const record = this.store.getSync(storeKey(appliedKey));
+    if (record !== undefined) this.applied = decodeApplied(record);
+    let last = { revision: 0, sub: 0 };
+    for await (const page of this.history()) {
+      for (const version of page) {
+        const before = this.keys.get(version.key);
+        if (!follows(version, last, before)) {
+          throw new KvorumError(
+            'CORRUPT',
+            `history lacks a record before ${version.revision}.${version.sub}`,
+          );
+        }
+        this.keys.apply(version, before);
+        last = version;
+      }
+      if (this.keys.isFull) await this.keys.flush();
+    }
+    const { revision, contentHash } = this.applied;
+    if (last.revision !== revision || this.keys.contentHash !== contentHash) {
+      throw new KvorumError(
+        'CORRUPT',
+        `history ends at revision ${last.revision} with hash ${this.keys.contentHash}, but should end at ${revision} with ${contentHash}`,
+      );
+    }
+    this.revision = revision;
+    for await (const page of this.pages(sessionRange)) {
+      for (const [key, value] of page) {
+        this.sessions.add(key.toString('latin1', 2), decodeSession(key.toString('latin1'), value));
+      }
+    }
+  }
+
+  private async *history(): AsyncGenerator<SavedVersion[], void> {
+    for await (const page of this.pages(historyRange))
+      yield page.map(([key, value]) => decodeVersion(key, value));
+  }
+
+  private async *pages({
+    gt,
+    lt,
+  }: Record<'gt' | 'lt', ByteString>): AsyncGenerator<[Buffer, Buffer][], void> {
+    const iterator = this.store.iterator({
+      gt: storeKey(gt),
+      lt: storeKey(lt),
+      highWaterMarkBytes: pageBytes,
+    });
+    try {
+      for (let page = await iterator.nextv(1_000); page.length > 0; page = await iterator.nextv(1_000))
+        yield page;
+    } finally {
+      await iterator.close();
+    }
+  }
+
+  private async applyBatch(batch: LegacyBatch): Promise<void> {
+    const clusterTimeMs = Math.max(this.applied.clusterTimeMs, batch.clusterTimeMs);
+    const wallTimeMs = Math.max(this.applied.wallTimeMs, batch.wallTimeMs);
+    this.applied = { ...this.applied, clusterTimeMs, wallTimeMs };
+    for (const command of batch.commands) {
+      if (command.kind === 'expireSessions') {
+        this.sessions.expire(clusterTimeMs);
+      } else if (
+        this.sessions.admit(command.stamp, clusterTimeMs, command.operation.kind === 'closeSession')
+      ) {
+        await this.execute(command.operation);
+      }
+      if (this.keys.isFull) await this.keys.flush();
+    }
+  }
+
+  private async execute(operation: LegacyOperation): Promise<void> {
+    switch (operation.kind) {
+      case 'put':
+      case 'delete': {
+        const { key, ifRevision } = operation;
+        const before = this.keys.get(key);
+        if (ifRevision !== undefined && ifRevision !== (before?.revision ?? 0)) return;
+        if (operation.kind === 'put') this.put(key, operation.value, before);
+        else if (before !== undefined) this.deleteAll([key]);
+        return;
+      }
+      case 'deleteRange': {
+        const keys = await this.keys.range(operation.start, operation.end, deleteKeysMax + 1);
+        const bytes = keys.reduce((sum, key) => sum + key.length, 0);
+        if (keys.length > 0 && keys.length <= deleteKeysMax && bytes <= deleteKeyBytesMax)
+          this.deleteAll(keys);
+        return;
+      }
+      case 'closeSession':
+        return;
+      default:
+        assertNever(operation);
+    }
+  }
+
+  private put(key: ByteString, value: Uint8Array, before: LiveKey | undefined): void {
+    const revision = ++this.revision;
+    const createRevision = before?.createRevision ?? revision;
+    const version = (before?.version ?? 0) + 1;
+    this.keys.append(
+      { revision, sub: 0, key, deleted: false, value, createRevision, version, leaseId: 0 },
+      before,
+    );
+  }
+
+  private deleteAll(keys: readonly ByteString[]): void {
+    const revision = ++this.revision;
+    const deletion = {
+      revision,
+      deleted: true,
+      value: new Uint8Array(0),
+      createRevision: 0,
+      version: 0,
+      leaseId: 0,
+    };
+    for (const [sub, key] of keys.entries()) this.keys.append({ ...deletion, sub, key }, this.keys.get(key));
+  }
+}
+
+/** Whether the version comes directly after `last` in history, and directly after `before` for its key. */
+function follows(
+  { revision, sub, deleted, version }: SavedVersion,
+  last: Pick<SavedVersion, 'revision' | 'sub'>,
+  before: LiveKey | undefined,
+): boolean {
+  const isNext =
+    sub === 0 ? revision === last.revision + 1 : revision === last.revision && sub === last.sub + 1;
+  return isNext && (deleted ? before !== undefined : version === (before?.version ?? 0) + 1);
+}
+
+function storeError(path: string, error: unknown): KvorumError {
+  const cause =
+    (error as Error).cause instanceof Error ? ((error as Error).cause as Error) : (error as Error);
+  const isIo = (cause as NodeJS.ErrnoException).code === 'LEVEL_IO_ERROR' || 'errno' in cause;
+  const code = KvorumError.is(error) ? error.code : isIo ? 'DISK' : 'CORRUPT';
+  return new KvorumError(code, `cannot read the store ${path}: ${cause.message}`, {
+    details: { path },
+    cause,
+  });
+}
