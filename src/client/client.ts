@@ -136,6 +136,8 @@ export class KvorumClient implements Kvorum {
       list: (options) => this.#ask<'members'>({ kind: 'members' }, options),
       change: (request, options) => this.#ask<'changeMember'>(request, options),
       join: (request, options) => this.#ask<'join'>(request, options),
+      nowMs: () => engine.nowMs(),
+      timeoutMs,
     });
     this.#timedKeys = new TimedKeys(engine, (ttlMs, options) => this.#leases.grantUnkept(ttlMs, options));
     this.#recipes = new Recipes(this, engine, this.#leases, timeoutMs);

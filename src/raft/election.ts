@@ -41,7 +41,26 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
     }
     return;
   }
+  if (yieldsToOthers(state)) {
+    const follower = becomeFollower(state, state.currentTerm, undefined);
+    follower.electionDeadlineMs = state.now + state.config.heartbeatIntervalMs;
+    return;
+  }
   startPreVote(state);
+}
+
+/**
+ * A leader responds to no write until it has applied its log, so a member with more to apply than
+ * `applyBytesMax` lets the others campaign first. Only for one election timeout: it may be the only one that
+ * can win.
+ */
+function yieldsToOthers(state: RaftState): boolean {
+  const { apply, log, configuration, config } = state;
+  const isApplying = apply.open.count > 0 || apply.isReading;
+  const hasBacklog = isApplying && apply.handedOutIndex < Math.min(state.commitIndex, log.durableIndex);
+  if (!hasBacklog || configuration.voters.every((voter) => voter === state.nodeId)) return false;
+  state.yieldsUntilMs ??= state.now + config.electionTimeoutMsMax;
+  return state.now < state.yieldsUntilMs;
 }
 
 /** Asks all voters whether they would vote for this member in the next term. */

@@ -51,6 +51,8 @@ export type Input = Timed &
     | { readonly kind: 'readIndex'; readonly requestId: number; readonly mayUseLease?: boolean }
     /** Hand leadership to `to`, or to the voter that is furthest. No effect when not the leader. */
     | { readonly kind: 'transferLeadership'; readonly to?: NodeId }
+    /** A peer's state machine has reached `index`: a hint for choosing a successor, never for safety. */
+    | { readonly kind: 'peerApplied'; readonly peer: NodeId; readonly index: LogIndex }
     /** The link to a peer was closed or refused: a hint for timing, never for safety. */
     | { readonly kind: 'peerDown'; readonly peer: NodeId }
     /** A link to a peer was opened; what was in flight before is lost. */

@@ -34,6 +34,8 @@ export class Progress {
   heardMs: number;
   /** It has sent one to this leader. */
   hasAnswered = false;
+  /** The peer has applied at least this much, as reported since its link last opened; 0 when unknown. */
+  appliedIndex: LogIndex = 0;
   readonly roundTrip = new RoundTrip();
   /** How far a lease may count on the peer. */
   readonly promises = new PromiseTimes();
@@ -200,6 +202,7 @@ export class Progress {
     this.resets++;
     this.match = 0;
     this.commitIndexSent = 0;
+    this.appliedIndex = 0;
     this.enter('probe', this.log.lastIndex + 1);
   }
 

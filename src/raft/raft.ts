@@ -25,7 +25,7 @@ import { advanceCommitIndex, propose, receiveEntriesToSend, sendAppends } from '
 import { canCampaign, leaderIdOf, firstElectionDeadlineMs } from './roles.js';
 import { resetPeer, snapshotEnded, truncatePrefix } from './snapshot.js';
 import type { RaftState, Role } from './state.js';
-import { startTransfer } from './transfer.js';
+import { notePeerApplied, resumeTakeOver, startTransfer } from './transfer.js';
 import type { Configuration, LogEntry, LogIndex, NodeId, RecoveredState, Term } from './types.js';
 import { UnitQueue } from './unit-queue.js';
 
@@ -69,6 +69,8 @@ export interface PeerProgress {
   readonly mode: ProgressMode;
   readonly matchIndex: LogIndex;
   readonly nextIndex: LogIndex;
+  /** A lower bound of what it has applied; 0 when unknown. */
+  readonly appliedIndex: LogIndex;
   /** How often it has lost what it acknowledged (`peerReset`); only with that does matchIndex go back. */
   readonly resetCount: number;
   readonly inFlightMessages: number;
@@ -124,6 +126,7 @@ export class Raft {
       verifiedIndex: 0,
       electionDeadlineMs: now,
       grantSequence: undefined,
+      takeOverUntilMs: -Infinity,
       waitingReads: [],
     };
     // Whatever was applied was committed, and so was what the log begins after; the recorded commit index is
@@ -150,6 +153,7 @@ export class Raft {
       leaderLease: options.leaderLease ?? false,
       // What an earlier process of this member promised is not known here.
       promisedUntilMs: options.leaderLease === true ? now + config.electionTimeoutMsMin : -Infinity,
+      yieldsUntilMs: undefined,
       hardStateChanged: false,
       commitIndex,
       commitIndexPutOut: Math.min(commitIndex, recovered.hardState.commitIndex),
@@ -191,6 +195,10 @@ export class Raft {
         break;
       case 'applied':
         noteApplied(state, input.index);
+        resumeTakeOver(state);
+        break;
+      case 'peerApplied':
+        notePeerApplied(state, input.peer, input.index);
         break;
       case 'entriesRead':
         this.entriesRead(input.reader, input.entries);
@@ -363,6 +371,7 @@ export class Raft {
       mode: progress.mode,
       matchIndex: progress.matchIndex,
       nextIndex: progress.nextIndex,
+      appliedIndex: progress.appliedIndex,
       resetCount: progress.resetCount,
       inFlightMessages: progress.inFlight.count,
       inFlightBytes: progress.inFlight.bytes,
@@ -408,6 +417,9 @@ export class Raft {
   private peerDown(peer: NodeId): void {
     const { state } = this;
     state.refusals.forget(peer);
+    // A process that restarts applies its log again from the last index in its store.
+    const progress = state.role.name === 'leader' ? state.role.progress.get(peer) : undefined;
+    if (progress !== undefined) progress.appliedIndex = 0;
     if (state.role.name === 'leader') state.role.progress.get(peer)?.pause();
     else noteLinkDown(state, peer);
   }

@@ -22,6 +22,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
   const keepsDeadline = role.name !== 'leader' && leaderId === undefined;
   leaveRole(state);
   if (leaderId !== undefined) state.refusals.forget();
+  if (leaderId !== undefined) state.yieldsUntilMs = undefined;
   if (term > state.currentTerm) {
     state.currentTerm = term;
     state.votedFor = undefined;
@@ -35,6 +36,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
     verifiedIndex: state.commitIndex,
     electionDeadlineMs: keepsDeadline ? role.electionDeadlineMs : newElectionDeadlineMs(state),
     grantSequence: undefined,
+    takeOverUntilMs: -Infinity,
     waitingReads: [],
   };
   state.role = follower;

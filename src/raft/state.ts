@@ -55,6 +55,8 @@ export interface RaftState {
   readonly leaderLease: boolean;
   /** Until then this member helps nobody to lead unless a leader asks for it, ms. Outlives role and term. */
   promisedUntilMs: number;
+  /** Until then a member with an apply backlog lets others campaign first, ms. Cleared by a leader. */
+  yieldsUntilMs: number | undefined;
   /** Whether currentTerm or votedFor changed in this step. */
   hardStateChanged: boolean;
   /** "index of highest log entry known to be committed (…increases monotonically)". At most lastIndex. */
@@ -81,6 +83,8 @@ export interface Follower {
   electionDeadlineMs: number;
   /** The unit with the vote that this member gave; undefined once that is durable, and if there is none. */
   grantSequence: number | undefined;
+  /** Until then a TimeoutNow waits for the state machine to reach the commit index, ms. */
+  takeOverUntilMs: number;
   /** ReadIndex requests of this node that the leader has not answered, as asked; at most readsMax. */
   readonly waitingReads: number[];
 }

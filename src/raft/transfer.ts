@@ -1,7 +1,8 @@
 // Leadership transfer: the leader stops taking proposals, brings the target up to date and tells it to stand
 // for election at once. It gives up after an election timeout, so that a target that cannot costs no more
 // than that. The target skips the pre-vote, and its RequestVote says why it may disturb a leader that is
-// alive.
+// alive. A leader responds to no write until it has applied its log, so the target campaigns only once it has
+// applied what it knows to be committed, and a leader that chooses the target prefers one that has.
 // Source: Raft dissertation §3.10.
 
 import { campaign, isDiskIdle } from './election.js';
@@ -10,7 +11,10 @@ import type { Progress } from './progress.js';
 import { isVoter } from './quorum.js';
 import { canCampaign, disksTakeMs } from './roles.js';
 import type { Leader, RaftState } from './state.js';
-import type { NodeId } from './types.js';
+import type { LogIndex, NodeId } from './types.js';
+
+/** A voter that missed this many heartbeats is chosen last. */
+const silentHeartbeats = 3;
 
 /**
  * Begins a transfer to `to`, or to the voter that is furthest, in place of one to another target that is
@@ -57,20 +61,38 @@ export function isTransferLate(state: RaftState, { transfer }: Leader): boolean 
 export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
   const { role } = state;
   if (role.name !== 'follower' || (role.leaderId !== undefined && role.leaderId !== message.from)) return;
+  // The leader repeats the request with each heartbeat, for as long as it wants the transfer.
+  role.takeOverUntilMs = state.now + state.config.heartbeatIntervalMs;
+  resumeTakeOver(state);
+}
+
+/** Campaigns if a recent TimeoutNow asks for it and everything committed is applied. */
+export function resumeTakeOver(state: RaftState): void {
+  const { role } = state;
+  if (role.name !== 'follower' || state.now >= role.takeOverUntilMs) return;
+  if (state.apply.appliedIndex < state.commitIndex) return;
   // With a unit under way the leader's next TimeoutNow, a heartbeat later, will do.
   if (!canCampaign(state) || !isDiskIdle(state)) return;
   campaign(state, { leadershipTransfer: true });
 }
 
+/** Records a peer's report of its applied index. Reports may be repeated and reordered. */
+export function notePeerApplied({ role }: RaftState, peer: NodeId, index: LogIndex): void {
+  const progress = role.name === 'leader' ? role.progress.get(peer) : undefined;
+  if (progress !== undefined) progress.appliedIndex = Math.max(progress.appliedIndex, index);
+}
+
 function furthestVoter(state: RaftState, leader: Leader): NodeId | undefined {
+  const sinceMs = state.now - silentHeartbeats * state.config.heartbeatIntervalMs;
+  const compare = (one: Progress, other: Progress): number =>
+    Number(one.heardMs >= sinceMs) - Number(other.heardMs >= sinceMs) ||
+    one.appliedIndex - other.appliedIndex ||
+    one.matchIndex - other.matchIndex ||
+    one.heardMs - other.heardMs;
   let best: Progress | undefined;
   for (const progress of leader.progress.values()) {
     if (!isVoter(state.configuration, progress.peer) || progress.mode === 'snapshot') continue;
-    const isBetter =
-      best === undefined ||
-      progress.matchIndex > best.matchIndex ||
-      (progress.matchIndex === best.matchIndex && progress.heardMs > best.heardMs);
-    if (isBetter) best = progress;
+    if (best === undefined || compare(progress, best) > 0) best = progress;
   }
   return best?.peer;
 }

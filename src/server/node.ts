@@ -377,7 +377,11 @@ export class ServerNode {
       },
       message: (message) => this.receive(message),
       snapshot: (peer, frame) => this.receiveSnapshot(peer, frame),
-      stateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
+      stateHash: (peer, frame) => {
+        this.replica?.receiveStateHash(peer, frame);
+        // A member sends its hash for an index only after it has applied that index.
+        if (this.replica?.isHalted === false) this.replica.memberChanges.peerApplied(peer, frame.index);
+      },
       wake,
     });
   }

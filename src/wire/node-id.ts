@@ -24,3 +24,10 @@ export function idAfterOther(name: string, instanceId: string): string {
   const digits = `.${instanceId.slice(0, digitsLength)}`;
   return name.slice(0, fieldLimits.nodeIdLengthMax - digits.length) + digits;
 }
+
+/** Whether the member `nodeId` is a node called `name`: the first one, or a later one with a suffix. */
+export function isInstanceOf(nodeId: string, name: string): boolean {
+  if (nodeId === name) return true;
+  const digits = nodeId.slice(-digitsLength);
+  return /^[0-9a-f]{8}$/.test(digits) && nodeId === idAfterOther(name, digits);
+}

@@ -35,6 +35,7 @@ const followerAt = (matchIndex: number, heardMs: number): PeerProgress => ({
   mode: 'replicate',
   matchIndex,
   nextIndex: matchIndex + 1,
+  appliedIndex: matchIndex,
   resetCount: 0,
   inFlightMessages: 0,
   inFlightBytes: 0,

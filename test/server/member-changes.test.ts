@@ -39,10 +39,12 @@ class World {
     configurationIndex: 0,
     appliedIndex: 2,
     lastIndex: 2,
+    termAt: () => 2,
     progress: (): Partial<PeerProgress>[] =>
       this.view.others.map(({ nodeId: peer }) => ({
         peer,
         matchIndex: this.raft.lastIndex,
+        appliedIndex: this.raft.appliedIndex,
         hasAnswered: true,
         heardMs: this.nowMs,
         ...this.progressOf.get(peer),
@@ -69,7 +71,13 @@ class World {
       config: {
         raft: { electionTimeoutMsMin: 1_000, electionTimeoutMsMax: 2_000, heartbeatIntervalMs: 100 },
       },
-      peers: { formatLevelMaxOf: () => 5, isCatchingUp: (peer: string) => this.catchingUp.has(peer) },
+      peers: {
+        formatLevelMaxOf: () => 5,
+        isCatchingUp: (peer: string) => this.catchingUp.has(peer),
+        isUp: () => true,
+        sendStateHash: () => undefined,
+      },
+      stateMachine: { appliedIndex: 2, formatLevel: 5, stateHashAt: () => '0'.repeat(16) },
       membership: () => ({ formation, secret }),
       fail: (error: Error) => {
         throw error;
@@ -93,7 +101,7 @@ class World {
   }
 
   request(frame: MemberRequest): void {
-    const caller = { answer: (answer: AnswerFrame) => this.answers.push(answer) };
+    const caller = { answer: (answer: AnswerFrame) => this.answers.push(answer), isCancelled: () => false };
     this.changes.request(caller as unknown as Caller, frame);
   }
 
@@ -174,6 +182,7 @@ test('who asked for another leader is told when a third one leads', () => {
     const world = new World();
     const asked = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
     world.request({ ...asked, requestId: 1, timeoutMs: 1_000, address: undefined });
+    world.changes.peerApplied('b', 2);
     world.lead(undefined);
     expect(world.answers).toEqual([]);
     world.lead(leaderId);

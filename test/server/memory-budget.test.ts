@@ -101,8 +101,15 @@ describe('--memory-budget', () => {
     const address = '127.0.0.1:7409';
     expect(await sizesWith({ cluster })).toEqual([1_024, 928, 8, 64]);
     expect(await sizesWith({ cluster, address })).toEqual([1_024, 928, 8, 64]);
-    expect(await sizesWith({ address })).toEqual([1_024, 960, 8, 32]);
-    await expect(sizesWith({ address, memoryBudget: 1 })).rejects.toThrow(/^--memory-budget: .* 16,777,216/);
+    const joining = {
+      address,
+      join: '127.0.0.1:7401',
+      token: `kvorum-join.${'0'.repeat(16)}.1.${'A'.repeat(43)}`,
+    };
+    expect(await sizesWith(joining)).toEqual([1_024, 960, 8, 32]);
+    await expect(sizesWith({ ...joining, memoryBudget: 1 })).rejects.toThrow(
+      /^--memory-budget: .* 16,777,216/,
+    );
     await expect(sizesWith({ cluster, memoryBudget: 1 })).rejects.toThrow('json with --memory-budget: ');
   });
 

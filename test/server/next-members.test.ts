@@ -33,6 +33,7 @@ const around = (...silent: readonly string[]): Surroundings => ({
   wallMs: 1_000,
   isHeard: (nodeId) => !silent.includes(nodeId),
   isCatchingUp: () => false,
+  addressOf: (nodeId) => (/^n[1-3]$/.test(nodeId) ? `${nodeId}:1` : undefined),
 });
 
 const joining = (
@@ -143,6 +144,41 @@ describe('a node that joins', () => {
   });
 });
 
+describe('a replacement under the same name', () => {
+  const second = { ...member('n3'), nodeId: 'n3.33333333' };
+  const replaced = { ...of(member('n1'), member('n2'), second), removed: ['n3'] };
+  const again = joining('n3', { replaces: 'n3', address: 'n3:1', token: undefined });
+
+  test('replaces the current instance, and may ask twice', () => {
+    const next = nextMembers(replaced, again, around()) as ClusterMembers;
+    expect(next.members.at(-1)).toMatchObject({ nodeId: 'n3.abcdef01', replaces: 'n3.33333333' });
+    expect(refusalOf(next, again)).toBe('no change');
+  });
+
+  test('needs --replace', () => {
+    expect(refusalOf(replaced, joining('n3'))).toMatch(/^CONFLICT: there is a node n3.33333333 at n3:1/);
+  });
+
+  test('supersedes an attempt that lost its data directory', () => {
+    const first = nextMembers(replaced, again, around()) as ClusterMembers;
+    const next = nextMembers(first, { ...again, instanceId: '5'.repeat(32) } as MemberChange, around());
+    expect(rolesIn(next)).toBe('n1 voter, n2 voter, n3.33333333 voter, n3.55555555 newcomer');
+    expect(next?.removed).toEqual(['n3', 'n3.abcdef01']);
+  });
+
+  test('may correct its address to that of the member it replaces', () => {
+    const wrong = nextMembers(three, { ...again, address: 'typo:1' } as MemberChange, around('n3'));
+    const move = { kind: 'move', nodeId: 'n3.abcdef01', address: 'n3:1' } as const;
+    expect(nextMembers(wrong as ClusterMembers, move, around('n3'))?.members.at(-1)?.address).toBe('n3:1');
+  });
+
+  test('does not take the address of a running voter that the majority needs', () => {
+    expect(refusalOf(three, again, around('n2'))).toMatch(
+      /^CONFLICT: node n3 would lose its current address/,
+    );
+  });
+});
+
 describe('who votes', () => {
   test('changes over a joint configuration', () => {
     const now = of(...three.members, member('n4', 'newcomer'), member('n5', 'newcomer'));
@@ -172,6 +208,9 @@ describe('who votes', () => {
     const next = settled(nextMembers(of(...three.members, member('n4', 'learner')), replace, around()));
     expect(rolesIn(next)).toBe('n1 voter, n3 voter, n4 voter');
     expect(refusalOf(next, replace)).toBe('no change');
+    expect(refusalOf(next, { ...replace, nodeId: 'n4' })).toMatch(
+      /^INVALID_ARGUMENT: node n4 cannot replace itself/,
+    );
     expect(refusalOf(three, { ...replace, by: 'n3' })).toMatch(
       /^INVALID_ARGUMENT: node n3 votes already: .*kvorum member remove/,
     );

@@ -3,6 +3,8 @@
 
 import type { Command } from 'commander';
 import type { ClusterMember } from '../../client/index.js';
+import { idNamed, memberNamed, replacedIdNamed } from '../../client/members/names.js';
+import { Finding } from '../terminal/exit-codes.js';
 import { addClientFlags, timeOption, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 
@@ -71,8 +73,23 @@ function addChange(member: Command, name: 'promote' | 'remove' | 'transfer', wor
     .description(words)
     .argument('<id>', 'the member, as list prints it')
     .action((id: string, flags: ClientFlags) =>
-      change(flags, { [name]: id }, (client, options) => client.members[name](id, options)),
+      change(flags, { [name]: id }, async (client, before, options) => {
+        await client.members[name](idNamed(before, id), options);
+        return whyUnchanged(name, id, memberNamed(before, id));
+      }),
     );
+}
+
+/** Why a change that the leader accepted had no effect on `member`; `undefined` when it had one. */
+function whyUnchanged(
+  name: 'promote' | 'remove' | 'transfer',
+  id: string,
+  member: ClusterMember | undefined,
+): string | undefined {
+  if (name === 'remove') return member === undefined ? `node ${id} was removed earlier` : undefined;
+  if (name === 'promote')
+    return member?.role === 'voter' ? `node ${member.id} is a voter already` : undefined;
+  return member?.isLeader === true ? `node ${member.id} is the leader already` : undefined;
 }
 
 function addReplace(member: Command): void {
@@ -81,7 +98,12 @@ function addReplace(member: Command): void {
     .argument('<id>', 'the member that leaves')
     .argument('<by>', 'the one that takes its place')
     .action((id: string, by: string, flags: ClientFlags) =>
-      change(flags, { replace: id, by }, (client, options) => client.members.replace(id, by, options)),
+      change(flags, { replace: id, by }, async (client, before, options) => {
+        const byId = idNamed(before, by);
+        const oldId = replacedIdNamed(before, id, byId);
+        await client.members.replace(oldId, byId, options);
+        return before.some((other) => other.id === oldId) ? undefined : `node ${id} was removed earlier`;
+      }),
     );
 }
 
@@ -92,20 +114,30 @@ function addMove(member: Command): void {
     .argument('<id>', 'the member, as list prints it')
     .argument('<address>', 'host:port')
     .action((id: string, address: string, flags: ClientFlags) =>
-      change(flags, { move: id, address }, (client, options) => client.members.move(id, address, options)),
+      change(flags, { move: id, address }, async (client, before, options) => {
+        await client.members.move(idNamed(before, id), address, options);
+        const moved = memberNamed(before, id);
+        return moved?.address === address ? `node ${moved.id} is at ${address} already` : undefined;
+      }),
     );
 }
 
 type Client = Parameters<Parameters<typeof withClient>[1]>[0];
 
+/** `make` gets the members before the change, and returns why it had no effect, if it had none. */
 async function change(
   flags: ClientFlags,
   done: Readonly<Record<string, string>>,
-  make: (client: Client, options: { readonly timeoutMs: number }) => Promise<void>,
+  make: (
+    client: Client,
+    before: readonly ClusterMember[],
+    options: { readonly timeoutMs: number },
+  ) => Promise<string | undefined>,
 ): Promise<void> {
   const timeoutMs = Math.max(flags.timeout, changeTimeoutMs);
   const members = await withClient(flags, async (client) => {
-    await make(client, { timeoutMs });
+    const unchanged = await make(client, await client.members.list({ timeoutMs }), { timeoutMs });
+    if (unchanged !== undefined) throw new Finding('conflict', `nothing to do: ${unchanged}`);
     return client.members.list({ timeoutMs });
   });
   if (flags.json) await writeJson({ done, members });

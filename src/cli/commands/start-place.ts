@@ -3,13 +3,16 @@
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { InvalidArgumentError } from 'commander';
 import type { KvorumClient } from '../../client/index.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer, ServerOptions } from '../../server/server.js';
 import { showCatchUp, type CatchUpLook } from '../terminal/catch-up.js';
+import { parseEndpoints } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { withClient, type ClientFlags } from '../terminal/options.js';
 import { say } from '../terminal/output.js';
+import { correctAddress, ignoredJoinFlags } from './join-retry.js';
 
 /** Changes of the members wait for each other. */
 const joinTimeoutMs = 30_000;
@@ -64,19 +67,25 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
       // Each node that names itself could be the first of its own list.
       throw new UsageError(`--restore needs a --cluster file that lists ${name}, the same for all nodes`);
     }
-    const told = known?.isMoved === true ? known.address : (listed ?? known?.address);
+    // A join may be retried with a corrected cluster file.
+    const isJoining = flags.join !== undefined && known?.role === 'newcomer';
+    const told = known?.isMoved === true && !isJoining ? known.address : (listed ?? known?.address);
     const address = flags.address ?? told;
     if (fromFile !== undefined && address === listed) return fromFile;
     if (address === undefined) throw new UsageError(withoutAddress(name, flags));
     const members = [{ id: name, address }];
     const own = parseClusterConfig({ members }, '--address');
     if (fromFile === undefined) {
+      // The list below has one member, which would bootstrap a cluster by itself.
+      if (known === undefined && flags.join === undefined) throw noMemberError(name, address, dataDirectory);
       return parseClusterConfig({ members, memory: { budgetBytes: flags.memoryBudget } }, '--memory-budget');
     }
     const others = fromFile.members.filter(({ nodeId }) => nodeId !== name);
     return { ...fromFile, members: [...others, ...own.members] };
   };
   const hasJoined = known !== undefined;
+  const warning = hasJoined && flags.join !== undefined ? await ignoredJoinFlags(known, flags) : undefined;
+  if (warning !== undefined) say(warning);
   const joins = hasJoined ? undefined : flags.join;
   if (joins !== undefined) checkSameTls(joins, readCluster().tls !== undefined);
   return {
@@ -91,7 +100,8 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
 const lookTimeoutMs = 86_400_000;
 
 /**
- * With `--join`: says how far the node is until it has caught up, also when an earlier start has joined.
+ * With `--join`: corrects the node's address if need be, and says how far the node is until it has caught up,
+ * also when an earlier start has joined.
  * Never rejects.
  */
 export async function followJoin(
@@ -107,15 +117,20 @@ export async function followJoin(
     const own = all.find(({ id }) => id === nodeId);
     return own && { ...own, commitIndex, appliedIndex, snapshotBytes: server.snapshotBytes() };
   };
-  const show = (client: KvorumClient): Promise<void> => showCatchUp({ look: () => look(client), wait, say });
+  const show = async (client: KvorumClient): Promise<void> => {
+    const options = { timeoutMs: lookTimeoutMs, signal };
+    const isOwnCluster = await correctAddress({ client, server, options, wait, say });
+    if (isOwnCluster) await showCatchUp({ look: () => look(client), wait, say });
+  };
   try {
-    await withClient(await clientOf(flags.join), show, { signal });
+    await withClient(clientOf(flags.join), show, { signal });
   } catch {
     // The node needs none of this: who answered at `--join` may be gone for long, and the log tells the rest.
   }
 }
 
 function checkFlags({ join, token, replace, learner, restore }: PlaceFlags): void {
+  if (join !== undefined) joinEndpoints(join);
   if (join !== undefined && restore !== undefined) {
     throw new UsageError(
       '--restore begins a cluster, --join enters one that is there: leave out one of them',
@@ -148,6 +163,13 @@ function checkSameTls(endpoint: string, isNodeSecure: boolean): void {
   }
 }
 
+function noMemberError(name: string, address: string, dataDirectory: string): UsageError {
+  const file = JSON.stringify({ members: [{ id: name, address }] });
+  return new UsageError(
+    `${dataDirectory} is not the data directory of a member: check that its volume is mounted, or replace the member with --join and --replace ${name}. To create a new one-member cluster, give --cluster a file that contains ${file}`,
+  );
+}
+
 function withoutAddress(name: string, { cluster, join: joins }: PlaceFlags): string {
   if (joins !== undefined) return 'where do the others reach this node? Give --address host:port';
   if (cluster !== undefined) return `the cluster file does not list node ${name}; a node joins with --join`;
@@ -161,7 +183,7 @@ async function joinOptions(
 ): Promise<ServerOptions['join']> {
   const { readToken } = await import('../../server/members/token.js');
   const isLearner = flags.learner ?? false;
-  const client = await clientOf(endpoint);
+  const client = clientOf(endpoint);
   return {
     token: readToken(flags.token ?? ''),
     isLearner,
@@ -175,9 +197,18 @@ async function joinOptions(
   };
 }
 
-async function clientOf(endpoint: string): Promise<ClientFlags> {
-  const { parseEndpoints } = await import('../terminal/endpoints.js');
-  return { endpoints: parseEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
+/** Throws `UsageError` unless `text` is a list of host:port. */
+function joinEndpoints(text: string): string[] {
+  try {
+    return parseEndpoints(text);
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    throw new UsageError(`--join (or KVORUM_JOIN) is invalid. ${error.message}`);
+  }
+}
+
+function clientOf(endpoint: string): ClientFlags {
+  return { endpoints: joinEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
 }
 
 /** What the commands of clients take from the environment. */

@@ -2,7 +2,7 @@
 // stderr. That holds for every way to end with another code than 0, apart from signals that end the process
 // at once.
 
-import { CommanderError } from 'commander';
+import { CommanderError, InvalidArgumentError } from 'commander';
 import { ConflictError, KvorumError } from '../../client/index.js';
 import { escapeBytes, jsonOf, visible, visibleLines } from './escapes.js';
 import {
@@ -37,6 +37,9 @@ export class ErrorReporter {
     if (this.json) {
       this.isSaid = true;
       say(jsonOf({ error: { ...errorToJson(error), exitCode: code } }));
+    } else if (error instanceof InvalidArgumentError) {
+      // A value parser that was called outside of commander, which therefore printed nothing.
+      say(`${paint('red', 'error')}: ${visible(error.message)}`);
     } else if (!(error instanceof CommanderError)) {
       // What commander throws it has printed already.
       for (const line of errorLines(error)) say(line);

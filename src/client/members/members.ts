@@ -4,6 +4,7 @@
 import type { EngineAnswers, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
+import { idNamed, replacedIdNamed } from './names.js';
 import type { ClusterMember, Members } from './types.js';
 
 /** Each sends one request and gives its answer. */
@@ -11,6 +12,10 @@ export interface MembersCalls {
   list(options: CallOptions): Promise<EngineAnswers['members']>;
   change(request: EngineChangeMember, options: CallOptions): Promise<EngineAnswers['changeMember']>;
   join(request: EngineJoin, options: CallOptions): Promise<EngineAnswers['join']>;
+  /** The engine's clock. */
+  nowMs(): number;
+  /** Of a call that sets none. */
+  readonly timeoutMs: number;
 }
 
 export class MembersOfCluster implements Members {
@@ -58,7 +63,15 @@ export class MembersOfCluster implements Members {
     options: CallOptions,
   ): Promise<void> {
     const given = check.optionsOf(options, 'members');
-    const request = { by: undefined, address: undefined, ...change, kind: 'changeMember' } as const;
-    await this.#calls.change(request, given);
+    const deadlineMs = this.#calls.nowMs() + check.timeoutOf(given.timeoutMs, this.#calls.timeoutMs);
+    // Names are resolved once, here. If the leader did it, the retry of a removal that had succeeded would
+    // remove the next instance of the name.
+    const members = await this.list(given);
+    const by = change.by === undefined ? undefined : idNamed(members, change.by);
+    const nodeId =
+      by === undefined ? idNamed(members, change.nodeId) : replacedIdNamed(members, change.nodeId, by);
+    const request = { address: undefined, ...change, nodeId, by, kind: 'changeMember' } as const;
+    const timeoutMs = Math.max(1, Math.ceil(deadlineMs - this.#calls.nowMs()));
+    await this.#calls.change(request, { ...given, timeoutMs });
   }
 }

@@ -24,6 +24,8 @@ export interface ClusterMember {
  * it. Each call resolves when the change has taken effect, also when it had before, and may be repeated. They
  * fail with INVALID_ARGUMENT for a member that there is not; with CONFLICT, saying what to do, where the
  * cluster could not go on with the change; with UNAVAILABLE, TIMEOUT, ABORTED or CLOSED.
+ *
+ * `id` is a member's id or its name: after `n3` was replaced by `n3.1f0c77ab`, `n3` means the new node.
  */
 export interface Members {
   /** All of them, as the leader sees them. */
@@ -38,9 +40,12 @@ export interface Members {
   /** `by`, which has joined, votes from now on, and `id` is no member any more: in one step. */
   replace(id: string, by: string, options?: CallOptions): Promise<void>;
 
-  /** The member is reached at another address, host:port, from now on. */
+  /**
+   * The member is reached at another address, host:port, from now on. Fails with CONFLICT unless the other
+   * voters that run are a majority, since the address may be wrong.
+   */
   move(id: string, address: string, options?: CallOptions): Promise<void>;
 
-  /** Another member leads. Fails with TIMEOUT when it does not take over. */
+  /** Another member leads, once it has applied its log. Fails with TIMEOUT when it does not take over. */
   transfer(id: string, options?: CallOptions): Promise<void>;
 }

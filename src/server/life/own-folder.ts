@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { firstCurrent, readCurrent } from '../../storage/folder/current.js';
 import { openDataFolder, identityOf } from '../../storage/folder/data-folder.js';
 import { walExists } from '../../storage/wal/wal.js';
-import { decodeMembers, membersOf } from '../../wire/commands/members.js';
+import { decodeMembers, membersOf, type MemberRole } from '../../wire/commands/members.js';
 import type { JoinAnswer } from '../../wire/clients/answers.js';
 import { Introduction, type Newcomer } from '../members/introduction.js';
 import type { JoinToken } from '../members/token.js';
@@ -22,6 +22,9 @@ export interface OwnFolder {
   readonly address: string | undefined;
   /** … by an entry, which is newer than what a cluster file says. */
   readonly isMoved: boolean;
+  /** Its role and the member that it is to replace, as of that change. */
+  readonly role: MemberRole | undefined;
+  readonly replaces: NodeId | undefined;
   readonly record: FormationRecord;
 }
 
@@ -37,7 +40,8 @@ export function readOwnFolder(disk: Disk): OwnFolder | undefined {
   const all = members === undefined ? membersOf(record.formation) : decodeMembers(members.payload);
   const member = all.members.find((one) => one.nodeId === nodeId);
   const isMoved = member?.isMoved === true;
-  return { name: identity.nodeId, nodeId, address: member?.address, isMoved, record };
+  const { address, role, replaces } = member ?? {};
+  return { name: identity.nodeId, nodeId, address, isMoved, role, replaces, record };
 }
 
 export interface JoinOptions {

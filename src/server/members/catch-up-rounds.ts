@@ -1,6 +1,7 @@
-// When a newcomer may vote: once the log that it has yet to get is short. In rounds, as the dissertation has
-// it (§4.2.1): each round replicates what the log held when it began, and as soon as one takes less than an
-// election timeout, a change that waits for the newcomer holds up nobody for long. Pure.
+// Decides when a newcomer may vote, in rounds (dissertation §4.2.1). A round ends when the newcomer has applied
+// what the leader had applied at its start; a round shorter than an election timeout means that it has caught
+// up. Rounds count applied entries, not received ones: a voter may lead, and a leader responds to no write
+// until it has applied its log. Pure.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
@@ -19,16 +20,16 @@ export class CatchUpRounds {
     this.roundMsMax = roundMsMax;
   }
 
-  /** The node's log agrees through `matchIndex`, and the leader's ends with `lastIndex`. */
-  note(nodeId: NodeId, matchIndex: LogIndex, lastIndex: LogIndex, nowMs: Millis): void {
+  /** The node has applied through `appliedIndex`, and the leader through `leaderIndex`. */
+  note(nodeId: NodeId, appliedIndex: LogIndex, leaderIndex: LogIndex, nowMs: Millis): void {
     const round = this.rounds.get(nodeId);
-    if (round !== undefined && matchIndex < round.throughIndex) {
+    if (round !== undefined && appliedIndex < round.throughIndex) {
       // What was quick once may be slow now.
       if (nowMs - round.sinceMs > this.roundMsMax) this.ready.delete(nodeId);
       return;
     }
     if (round !== undefined && nowMs - round.sinceMs <= this.roundMsMax) this.ready.add(nodeId);
-    this.rounds.set(nodeId, { throughIndex: lastIndex, sinceMs: nowMs });
+    this.rounds.set(nodeId, { throughIndex: leaderIndex, sinceMs: nowMs });
   }
 
   isReady(nodeId: NodeId): boolean {

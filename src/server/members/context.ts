@@ -11,7 +11,11 @@ export interface MemberChangesContext extends Pick<
 > {
   readonly env: Pick<ReplicaContext['env'], 'clock' | 'entropy' | 'report'>;
   readonly config: Pick<ReplicaContext['config'], 'raft'>;
-  readonly peers: Pick<ReplicaContext['peers'], 'formatLevelMaxOf' | 'isCatchingUp'>;
+  readonly peers: Pick<
+    ReplicaContext['peers'],
+    'formatLevelMaxOf' | 'isCatchingUp' | 'isUp' | 'sendStateHash'
+  >;
+  readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex' | 'formatLevel' | 'stateHashAt'>;
   /** What the folder of this node says of the cluster. */
   membership(): Membership;
 }

@@ -1,10 +1,19 @@
 // Leadership handed to another member because somebody asked for it: answered once it is known who leads.
+// Writes stop during a transfer and until the new leader has applied its log, so the transfer starts only
+// after the target has shown that it keeps up.
 
-import type { NodeId } from '../../base/env.js';
+import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import type { LogIndex } from '../../raft/types.js';
 import type { ChangeMemberRequest } from '../../wire/clients/requests.js';
 import { errorAnswer, type Caller } from '../front/caller.js';
-import type { MemberChangesContext } from './context.js';
+import { probeApplied } from './applied-probe.js';
+import { heardLately, isLeading, type MemberChangesContext } from './context.js';
+
+/** Requests that wait for their target to catch up. */
+const preparingMax = 16;
+/** A target gets this many of the longest election timeouts to catch up. */
+const prepareTimeouts = 5;
 
 interface Transfer {
   readonly caller: Caller;
@@ -12,18 +21,25 @@ interface Transfer {
   readonly to: NodeId;
 }
 
+interface Preparing extends Transfer {
+  readonly deadlineMs: Millis;
+  /** The target has to apply through `index` within an election timeout from `sinceMs`. */
+  round: { readonly index: LogIndex; readonly sinceMs: Millis };
+}
+
 export class LeadershipTransfers {
-  private readonly context: Pick<MemberChangesContext, 'nodeId' | 'raft' | 'loop' | 'peers'>;
+  private readonly context: MemberChangesContext;
+  private readonly preparing = new Set<Preparing>();
   /** Few: a leader that hands over takes no more requests. */
   private readonly waiting: Transfer[] = [];
 
-  constructor(context: Pick<MemberChangesContext, 'nodeId' | 'raft' | 'loop' | 'peers'>) {
+  constructor(context: MemberChangesContext) {
     this.context = context;
   }
 
   /** Throws `INVALID_ARGUMENT` for who cannot lead, `CONFLICT` for who cannot now. */
-  begin(caller: Caller, { requestId, nodeId }: ChangeMemberRequest): void {
-    const { raft, loop, peers } = this.context;
+  begin(caller: Caller, { requestId, nodeId, timeoutMs }: ChangeMemberRequest): void {
+    const { raft, env, config, peers } = this.context;
     if (nodeId === this.context.nodeId) {
       caller.answer({ kind: 'memberChanged', requestId });
       return;
@@ -39,12 +55,36 @@ export class LeadershipTransfers {
       const fact = `node ${nodeId} gets back what its damaged disk had lost, and cannot lead until then`;
       throw new KvorumError('CONFLICT', `${fact}: wait for it, or choose another one`);
     }
-    this.waiting.push({ caller, requestId, to: nodeId });
-    loop.step({ kind: 'transferLeadership', to: nodeId });
+    if (this.preparing.size >= preparingMax) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `${preparingMax} leadership transfers wait already: try again later`,
+      );
+    }
+    const waitMs = Math.min(timeoutMs, prepareTimeouts * config.raft.electionTimeoutMsMax);
+    const deadlineMs = env.clock.nowMs() + waitMs;
+    this.preparing.add({ caller, requestId, to: nodeId, deadlineMs, round: this.beginRound(nodeId) });
+  }
+
+  /** The peer has applied the log through `index`. */
+  peerApplied(peer: NodeId, index: LogIndex): void {
+    const { env, config, loop } = this.context;
+    for (const transfer of this.preparing) {
+      if (transfer.to !== peer || index < transfer.round.index) continue;
+      if (!isLeading(this.context) || isAbandoned(transfer)) continue;
+      if (env.clock.nowMs() - transfer.round.sinceMs > config.raft.electionTimeoutMsMin) {
+        transfer.round = this.beginRound(peer);
+        continue;
+      }
+      this.preparing.delete(transfer);
+      this.waiting.push(transfer);
+      loop.step({ kind: 'transferLeadership', to: peer });
+    }
   }
 
   /** Time has passed. */
   check(): void {
+    for (const transfer of this.preparing) this.checkPreparing(transfer);
     const { leaderId, isTransferring } = this.context.raft;
     if (isTransferring || leaderId === undefined) return;
     for (const { caller, requestId, to } of this.waiting.splice(0)) {
@@ -55,4 +95,34 @@ export class LeadershipTransfers {
       );
     }
   }
+
+  private checkPreparing(transfer: Preparing): void {
+    const { caller, requestId, to, deadlineMs } = transfer;
+    const { env, raft } = this.context;
+    if (raft.role !== 'leader') {
+      this.preparing.delete(transfer);
+      caller.answer(
+        errorAnswer(requestId, 'NOT_LEADER', 'this node stopped leading before the transfer began'),
+      );
+      return;
+    }
+    const isHeard = heardLately(this.context)(to);
+    if (isHeard && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
+      // The request or its response may have been lost.
+      probeApplied(this.context, to);
+      return;
+    }
+    this.preparing.delete(transfer);
+    const why = isHeard ? 'it is behind in applying the log' : 'it is not heard from';
+    const message = `node ${to} did not take over, ${why}: wait for it, or choose another member`;
+    caller.answer(errorAnswer(requestId, 'TIMEOUT', message));
+  }
+
+  private beginRound(peer: NodeId): Preparing['round'] {
+    return { index: probeApplied(this.context, peer), sinceMs: this.context.env.clock.nowMs() };
+  }
+}
+
+function isAbandoned({ caller, requestId }: Transfer): boolean {
+  return caller.isGone || caller.isCancelled(requestId);
 }

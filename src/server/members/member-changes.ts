@@ -4,6 +4,7 @@
 // give away what makes a node a member before its entry is committed.
 
 import { assertNever } from '../../base/assert.js';
+import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { memberChangesLevel } from '../../kv/format-level.js';
 import type { LogIndex } from '../../raft/types.js';
@@ -17,7 +18,7 @@ import { isProved, sealFor } from './introduction.js';
 import { LeadershipTransfers } from './leadership-transfers.js';
 import { memberList } from './member-list.js';
 import { Newcomers, type ExpectedNode } from './newcomers.js';
-import { memberWith, nextMembers, type MemberChange } from './next-members.js';
+import { displacedVoters, memberWith, nextMembers, type MemberChange } from './next-members.js';
 import { tokenKey } from './token.js';
 
 /** Requests about members that wait for their answer. */
@@ -86,6 +87,15 @@ export class MemberChanges {
   /** Entries were applied. Called often: cheap when nobody waits for a change. */
   applied(): void {
     if (this.pending.length > 0) this.check();
+  }
+
+  /** The peer has applied the log through `index` (applied-probe.ts). */
+  peerApplied(peer: NodeId, index: LogIndex): void {
+    const { raft, loop, peers } = this.context;
+    // A member that is being repaired cannot lead, however far it is.
+    if (raft.role !== 'leader' || peers.isCatchingUp(peer)) return;
+    loop.step({ kind: 'peerApplied', peer, index });
+    this.transfers.peerApplied(peer, index);
   }
 
   /** Time has passed. */
@@ -186,11 +196,12 @@ export class MemberChanges {
       wallMs: env.clock.wallMs(),
       isHeard: heardLately(this.context),
       isCatchingUp: (peer: string) => peers.isCatchingUp(peer),
+      addressOf: (peer: string) => view.addressOf(peer),
     };
     const next = nextMembers(view.current, change, around);
     if (next === undefined) return undefined;
     this.checkSoftware();
-    this.checkAnswers(next);
+    this.checkAnswers(next, displacedVoters(view.current, next, around));
     const proposals = [{ kind: 'configuration' as const, payload: encodeMembers(next) }];
     const result = loop.step({ kind: 'propose', proposals })?.proposal;
     if (result?.accepted === true) return result.firstIndex;
@@ -204,17 +215,21 @@ export class MemberChanges {
   /**
    * Who has just died is missed only after a while, and a change that needs it could never be committed, nor
    * could anything after it: so majorities must have answered this leader a moment ago. Where the voters
-   * change, they must be majorities that can vote as well (next-members.ts), and not other ones.
+   * change, they must be majorities that can vote as well (next-members.ts), and not other ones. A
+   * response from before a member's address changed proves nothing: it must be connected where it is now.
    */
-  private checkAnswers(next: ClusterMembers): void {
-    const { raft, nodeId, env, config, peers } = this.context;
+  private checkAnswers(next: ClusterMembers, displaced: readonly NodeId[]): void {
+    const { raft, nodeId, env, config, peers, view } = this.context;
+    const dialed = view.others.map((other) => other.nodeId);
     const sinceMs = env.clock.nowMs() - answeredHeartbeats * config.raft.heartbeatIntervalMs;
     const { voters, outgoingVoters } = votersOf(next);
     const answered = new Set([nodeId]);
     for (const { peer, hasAnswered, heardMs } of raft.progress()) {
       if (outgoingVoters !== undefined && peers.isCatchingUp(peer)) continue;
+      if (!peers.isUp(peer) || !dialed.includes(peer)) continue;
       if (hasAnswered && heardMs >= sinceMs) answered.add(peer);
     }
+    for (const voter of displaced) answered.delete(voter);
     for (const half of [voters, outgoingVoters ?? voters]) {
       const missing = half.filter((voter) => !answered.has(voter));
       if (2 * missing.length < half.length) continue;

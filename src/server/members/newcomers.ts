@@ -6,6 +6,7 @@ import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClusterMember } from '../../wire/commands/members.js';
 import { membersMax } from '../config/members.js';
+import { probeApplied } from './applied-probe.js';
 import { CatchUpRounds } from './catch-up-rounds.js';
 import { heardLately, isLeading, isSettled, type MemberChangesContext } from './context.js';
 import { memberWith, type MemberChange } from './next-members.js';
@@ -60,12 +61,22 @@ export class Newcomers {
     const { role } = view.current.members.find((member) => member.nodeId === nodeId) ?? {};
     if (role !== 'newcomer' && role !== 'learner') return;
     const isHeard = heardLately(this.context)(nodeId);
-    const { matchIndex = 0, hasAnswered = false } = raft.progress().find(({ peer }) => peer === nodeId) ?? {};
+    const {
+      matchIndex = 0,
+      appliedIndex = 0,
+      hasAnswered = false,
+    } = raft.progress().find(({ peer }) => peer === nodeId) ?? {};
     if (isHeard && !hasAnswered) {
       throw new KvorumError('OVERLOADED', `the change waits to hear from ${nodeId}: it is tried again`);
     }
     const entriesBehind = raft.lastIndex - matchIndex;
-    if (isHeard && (entriesBehind === 0 || this.rounds.isReady(nodeId))) return;
+    if (isHeard && (appliedIndex >= raft.lastIndex || this.rounds.isReady(nodeId))) return;
+    if (isHeard && entriesBehind === 0) {
+      throw new KvorumError(
+        'OVERLOADED',
+        `the change waits for ${nodeId} to apply its log: it is tried again`,
+      );
+    }
     const why = isHeard ? `it has yet to get ${entriesBehind} entries` : 'it is not heard from';
     const advice = 'wait for it (kvorum member list), or remove it (kvorum member remove)';
     throw new KvorumError('CONFLICT', `node ${nodeId} has not caught up, ${why}: ${advice}`);
@@ -89,9 +100,10 @@ export class Newcomers {
     this.rounds.keep(waiting.map(({ nodeId }) => nodeId));
     if (waiting.length === 0 || !isSettled(this.context)) return;
     const nowMs = env.clock.nowMs();
-    for (const { peer, matchIndex } of raft.progress()) {
+    for (const { peer, appliedIndex } of raft.progress()) {
       if (!waiting.some(({ nodeId }) => nodeId === peer)) continue;
-      this.rounds.note(peer, matchIndex, raft.lastIndex, nowMs);
+      this.rounds.note(peer, appliedIndex, raft.appliedIndex, nowMs);
+      if (appliedIndex < raft.appliedIndex) probeApplied(this.context, peer);
     }
     const newcomers = waiting.filter(({ role }) => role === 'newcomer');
     const ready = newcomers.filter(({ nodeId }) => this.rounds.isReady(nodeId));

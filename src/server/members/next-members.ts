@@ -12,9 +12,10 @@ import {
   type UsedToken,
 } from '../../wire/commands/members.js';
 import { fieldLimits } from '../../wire/limits.js';
-import { idAfterOther } from '../../wire/node-id.js';
+import { idAfterOther, isInstanceOf } from '../../wire/node-id.js';
 import { addressFault } from '../config/address.js';
 import { membersMax } from '../config/members.js';
+import { joinedOtherwise } from './join-terms.js';
 
 /** Newcomers and learners together: whoever adds more has made a mistake. */
 export const learnersMax = 9;
@@ -50,6 +51,8 @@ export interface Surroundings {
   isHeard(nodeId: NodeId): boolean;
   /** Whether it has no vote until it has got back what its damaged disk had lost. */
   isCatchingUp(nodeId: NodeId): boolean;
+  /** Where the leader dials it: a cluster file may override the address in the entry. */
+  addressOf(nodeId: NodeId): string | undefined;
 }
 
 /**
@@ -65,7 +68,7 @@ export function nextMembers(
   const current = { ...now, usedTokens };
   switch (change.kind) {
     case 'join':
-      return join(current, change);
+      return join(current, change, around);
     case 'promote':
       return promote(current, change.nodeIds, around);
     case 'replace':
@@ -73,7 +76,7 @@ export function nextMembers(
     case 'remove':
       return remove(current, change.nodeId, around);
     case 'move':
-      return move(current, change.nodeId, change.address);
+      return move(current, change.nodeId, change.address, around);
     default:
       return assertNever(change);
   }
@@ -84,8 +87,29 @@ export function memberWith({ members }: ClusterMembers, instanceId: string): Clu
   return members.find((member) => member.instanceId === instanceId);
 }
 
-function join(now: ClusterMembers, change: Join): ClusterMembers | undefined {
-  const { name, instanceId, address, isLearner, replaces, token } = change;
+/**
+ * The voters that stop being dialed where they are once `next` is in effect: those that get another address,
+ * and those whose address goes to their replacement. Nothing shows that anything answers at a new address,
+ * so a change must not depend on them.
+ */
+export function displacedVoters(
+  now: ClusterMembers,
+  next: ClusterMembers,
+  { addressOf }: Pick<Surroundings, 'addressOf'>,
+): NodeId[] {
+  const voters = now.members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
+  // A sole voter commits without being dialed.
+  if (voters.length === 1) return [];
+  const placed = next.members.filter(
+    ({ nodeId, address, isMoved }) => isMoved && address !== addressOf(nodeId),
+  );
+  return voters.filter((voter) =>
+    placed.some(({ nodeId, address }) => nodeId === voter || address === addressOf(voter)),
+  );
+}
+
+function join(now: ClusterMembers, change: Join, around: Surroundings): ClusterMembers | undefined {
+  const { name, instanceId, address, isLearner, token } = change;
   const { members, usedTokens } = now;
   checkAddress(address);
   const again = memberWith(now, instanceId);
@@ -101,45 +125,61 @@ function join(now: ClusterMembers, change: Join): ClusterMembers | undefined {
   // The answer was lost, or the node was stopped before it had it.
   if (again !== undefined) {
     checkSameWish(again, change);
-    const next = move(now, again.nodeId, address);
+    const next = move(now, again.nodeId, address, around);
     if (token === undefined || used !== undefined) return next;
     return { ...(next ?? now), usedTokens: [...usedTokens, { ...token, nodeId: again.nodeId }] };
   }
-  checkPlace(now, change);
+  const replaces = change.replaces === undefined ? undefined : replacedBy(now, change.replaces);
+  // An earlier attempt at this replacement lost its data directory before it could vote.
+  const isAbandoned = (other: ClusterMember): boolean =>
+    replaces !== undefined &&
+    other.replaces === replaces &&
+    other.address === address &&
+    isInstanceOf(other.nodeId, name);
+  const staying = members.filter((other) => !isAbandoned(other));
+  const abandoned = members.filter(isAbandoned).map((other) => other.nodeId);
+  checkPlace(staying, { ...change, replaces });
   const nodeId = idFor(name, instanceId, now);
   const role = isLearner ? 'learner' : 'newcomer';
   const member = { nodeId, instanceId, address, isMoved: true, role, replaces } as const;
-  return {
-    members: [...members, member],
+  const next = {
+    members: [...staying, member],
     usedTokens: token === undefined ? usedTokens : [...usedTokens, { ...token, nodeId }],
-    removed: now.removed,
+    removed: retire(now.removed, abandoned),
   };
+  return withReachableMajority(now, next, around);
+}
+
+/** The id that `--replace name` means: that id, else the current instance of the name, a voter first. */
+function replacedBy(now: ClusterMembers, name: string): NodeId {
+  const instances = now.members.filter(({ nodeId }) => isInstanceOf(nodeId, name));
+  const meant =
+    instances.find(({ nodeId }) => nodeId === name) ??
+    instances.find(({ role }) => role === 'voter') ??
+    instances[0];
+  return (meant ?? memberOf(now, name)).nodeId;
 }
 
 /** Throws when a node that waits as a member asks for another part than it has: it would not get it. */
-function checkSameWish({ nodeId, role, replaces }: ClusterMember, change: Join): void {
-  // Who votes has been promoted since, whatever it asked for.
-  if (role !== 'newcomer' && role !== 'learner') return;
-  if ((role === 'learner') === change.isLearner && replaces === change.replaces) return;
-  const replacing = replaces === undefined ? 'neither --replace nor --learner' : `--replace ${replaces}`;
-  const fact = `node ${nodeId} has joined already, with ${role === 'learner' ? '--learner' : replacing}`;
+function checkSameWish(member: ClusterMember, change: Join): void {
+  const fact = joinedOtherwise(member, change);
+  if (fact === undefined) return;
+  const { nodeId } = member;
   const advice = `start it as before, or remove it (kvorum member remove ${nodeId}) and its data folder`;
   throw new KvorumError('CONFLICT', `${fact}: ${advice}`);
 }
 
 /** Throws unless the cluster has a place for one node more, under this name and at this address. */
-function checkPlace(now: ClusterMembers, { name, address, replaces }: Join): void {
-  const { members } = now;
-  if (replaces !== undefined) memberOf(now, replaces);
+function checkPlace(members: readonly ClusterMember[], { name, address, replaces }: Join): void {
   const neighbour = members.find((member) => member.address === address && member.nodeId !== replaces);
   if (neighbour !== undefined) {
     const fact = `${address} is the address of node ${neighbour.nodeId}`;
     throw new KvorumError('CONFLICT', `${fact}: give the new node one of its own (--address)`);
   }
-  const namesake = members.find((member) => member.nodeId === name && member.nodeId !== replaces);
+  const namesake = members.find(({ nodeId }) => isInstanceOf(nodeId, name) && nodeId !== replaces);
   if (namesake !== undefined) {
     const advice = `choose another name (--node), or replace that member (--replace ${name})`;
-    throw new KvorumError('CONFLICT', `there is a node ${name} at ${namesake.address}: ${advice}`);
+    throw new KvorumError('CONFLICT', `there is a node ${namesake.nodeId} at ${namesake.address}: ${advice}`);
   }
   const waiting = members.filter(({ role }) => role === 'newcomer' || role === 'learner');
   if (waiting.length >= learnersMax) {
@@ -193,6 +233,9 @@ function replace(
   around: Surroundings,
 ): ClusterMembers | undefined {
   const votes = memberOf(now, by).role === 'voter';
+  if (nodeId === by) {
+    throw new KvorumError('INVALID_ARGUMENT', `node ${by} cannot replace itself: name two different members`);
+  }
   if (votes && now.removed.includes(nodeId)) return undefined;
   const old = memberOf(now, nodeId);
   if (votes) {
@@ -222,18 +265,49 @@ function remove(now: ClusterMembers, nodeId: NodeId, around: Surroundings): Clus
   return withMajorities({ ...now, members }, around);
 }
 
-function move(now: ClusterMembers, nodeId: NodeId, address: string): ClusterMembers | undefined {
+function move(
+  now: ClusterMembers,
+  nodeId: NodeId,
+  address: string,
+  around: Surroundings,
+): ClusterMembers | undefined {
   checkAddress(address);
   const member = memberOf(now, nodeId);
   if (member.address === address && member.isMoved) return undefined;
-  const neighbour = now.members.find((other) => other.address === address && other !== member);
+  // A newcomer may take the address of the member that it replaces, as it may when it joins.
+  const neighbour = now.members.find(
+    (other) => other.address === address && other !== member && other.nodeId !== member.replaces,
+  );
   if (neighbour !== undefined) {
     throw new KvorumError('CONFLICT', `${address} is the address of node ${neighbour.nodeId}`);
   }
   const members = now.members.map((other) =>
     other === member ? { ...member, address, isMoved: true } : other,
   );
-  return { ...now, members };
+  return withReachableMajority(now, { ...now, members }, around);
+}
+
+/**
+ * Throws unless a majority is left if the new addresses are wrong. An address takes effect when its entry is
+ * appended, and without a majority no later entry could correct it.
+ */
+function withReachableMajority(
+  now: ClusterMembers,
+  next: ClusterMembers,
+  around: Surroundings,
+): ClusterMembers {
+  const displaced = displacedVoters(now, next, around).filter((nodeId) => around.isHeard(nodeId));
+  if (displaced.length === 0) return next;
+  const voters = now.members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
+  const down = voters.filter((nodeId) => !around.isHeard(nodeId) || around.isCatchingUp(nodeId));
+  const left = voters.filter((nodeId) => !down.includes(nodeId) && !displaced.includes(nodeId));
+  if (2 * left.length > voters.length) return next;
+  const advice =
+    down.length === 0 ? 'add a third voter first' : `bring back or replace ${down.join(', ')} first`;
+  throw new KvorumError(
+    'CONFLICT',
+    `node ${displaced.join(', ')} would lose its current address, and without it no majority would be left (${left.length} of ${voters.length} voters): ${advice}`,
+  );
 }
 
 /**

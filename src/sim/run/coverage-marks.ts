@@ -112,6 +112,7 @@ export class CoverageMarks {
       case 'unitHeldUp':
       case 'applied':
       case 'entriesRead':
+      case 'peerApplied':
       case 'peerDown':
       case 'peerUp':
       case 'snapshotEnded':

@@ -1,0 +1,62 @@
+// Handles `kvorum start --join` on a data directory that has joined before: registers a corrected address, and
+// warns about flags that can no longer take effect.
+
+import { KvorumError, type KvorumClient } from '../../client/index.js';
+import type { OwnFolder } from '../../server/life/own-folder.js';
+import type { RunningServer } from '../../server/server.js';
+
+const pollMs = 100;
+
+export interface JoinRetry {
+  readonly client: Pick<KvorumClient, 'status'> & {
+    readonly members: Pick<KvorumClient['members'], 'list' | 'move'>;
+  };
+  readonly server: Pick<RunningServer, 'address' | 'status'>;
+  readonly options: { readonly timeoutMs: number; readonly signal: AbortSignal };
+  wait(ms: number): Promise<void>;
+  say(line: string): void;
+}
+
+/**
+ * Moves a member that has never received the log to the address it was started with. A member that has
+ * received it is left alone: its command line may be older than a `kvorum member move`. Resolves with false
+ * when `--join` leads to another cluster.
+ */
+export async function correctAddress({ client, server, options, wait, say }: JoinRetry): Promise<boolean> {
+  const members = await client.members.list(options);
+  const { clusterId: joinClusterId } = await client.status(options);
+  while (server.status().clusterId === '') await wait(pollMs);
+  const { clusterId, nodeId, appliedIndex } = server.status();
+  if (clusterId !== joinClusterId) {
+    say(
+      `warning: --join was ignored: the data directory belongs to cluster ${clusterId}, not to cluster ${joinClusterId}; to join, start with an empty data directory`,
+    );
+    return false;
+  }
+  const own = members.find(({ id }) => id === nodeId);
+  const isWaiting = own?.role === 'newcomer' || own?.role === 'learner';
+  // Entry 1 is the bootstrap entry, which a node gets when it joins.
+  if (!isWaiting || own.address === server.address || appliedIndex > 1) return true;
+  try {
+    await client.members.move(nodeId, server.address, options);
+    say(`changed the address of ${nodeId} from ${own.address} to ${server.address}`);
+  } catch (error) {
+    if (!KvorumError.is(error) || error.code === 'ABORTED') throw error;
+    say(`warning: the cluster keeps the address ${own.address} for ${nodeId}: ${error.message}`);
+  }
+  return true;
+}
+
+/** A warning when a member without a vote is started with another `--replace` or `--learner` than at first. */
+export async function ignoredJoinFlags(
+  folder: OwnFolder,
+  {
+    replace: replaces,
+    learner: isLearner = false,
+  }: { readonly replace?: string; readonly learner?: boolean },
+): Promise<string | undefined> {
+  const { joinedOtherwise } = await import('../../server/members/join-terms.js');
+  const fact = joinedOtherwise(folder, { replaces, isLearner });
+  if (fact === undefined) return undefined;
+  return `warning: ${fact}, and that still applies: use kvorum member replace, promote or remove to change it`;
+}
