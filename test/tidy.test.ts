@@ -35,7 +35,7 @@ const formatLevels = 'src/kv/format-level.ts';
 
 /** The import table of the architecture page (src/README.md). */
 const importTable: Readonly<Record<string, FolderRule>> = {
-  base: { code: [], modules: [] },
+  base: { code: [], modules: ['node:zlib'] },
   raft: { code: ['base'], modules: [] },
   kv: { code: ['base'], modules: [] },
   wire: { code: ['base'], types: ['raft', 'kv'], files: [storeLimits, formatLevels], modules: ['msgpackr'] },

@@ -15,7 +15,7 @@
 //
 // All numbers are big endian.
 
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../base/crc32.js';
 import { asBuffer, concatBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 

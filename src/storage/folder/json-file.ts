@@ -2,7 +2,7 @@
 // and the folder synced, so that a crash leaves the old or the new one and never a half. Each carries a
 // checksum of what it says. Must never give out what was changed by anything but `writeJsonFile`.
 
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/crc32.js';
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 

@@ -3,7 +3,7 @@
 // bytes that were handed out before the next `begin`, because they are on their way to the file. The layout
 // is in format.ts.
 
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/crc32.js';
 import { asBuffer, toBytes } from '../../base/bytes.js';
 import type { HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';
 import {

@@ -35,7 +35,7 @@
 // segment begins with segmentStart and hardState. The last one of a finished segment is only a commit frame
 // that says `sealed`.
 
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/crc32.js';
 import { assert } from '../../base/assert.js';
 import { toBytes } from '../../base/bytes.js';
 import type { EntryKind, HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';

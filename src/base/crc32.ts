@@ -1,0 +1,26 @@
+// CRC-32 as zlib computes it. Node 21, 22.0 and 22.1 have no `zlib.crc32`, so there it is computed here.
+
+import * as zlib from 'node:zlib';
+
+type Crc32 = (data: Uint8Array | string, previous?: number) => number;
+
+const reversedPolynomial = 0xedb88320;
+let table: Uint32Array | undefined;
+
+/** `previous`: the checksum of the data before this part. A string counts as its UTF-8 bytes. */
+export const crc32: Crc32 = (zlib as { readonly crc32?: Crc32 }).crc32 ?? portableCrc32;
+
+export function portableCrc32(data: Uint8Array | string, previous = 0): number {
+  table ??= Uint32Array.from({ length: 256 }, (_, byte) => remainderOf(byte));
+  let crc = ~previous;
+  for (const byte of typeof data === 'string' ? new TextEncoder().encode(data) : data) {
+    crc = (table[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
+  }
+  return ~crc >>> 0;
+}
+
+function remainderOf(byte: number): number {
+  let remainder = byte;
+  for (let bit = 0; bit < 8; bit++) remainder = (remainder >>> 1) ^ (remainder & 1 ? reversedPolynomial : 0);
+  return remainder;
+}
