@@ -82,7 +82,7 @@ describe('a value', () => {
       const dates = z.object({ at: z.date() });
       const error = await errorOf(() => kv.collection('dates/', dates).put('1', { at: new Date(5) }));
       expect(error.code).toBe('INVALID_ARGUMENT');
-      expect(error.message).toMatch(/^put dates\/1: the schema does not take what it gave.* at: .*date/);
+      expect(error.message).toMatch(/^put dates\/1: the value would not read back as written: at: .*date/);
       const lengths = kv.collection(
         'lengths/',
         z.string().transform((text) => text.length),
@@ -97,14 +97,16 @@ describe('a value', () => {
         { number: 1, call: test },
       ]) {
         expect((await errorOf(() => kv.collection('odd/', odd).put('1', wrong))).message).toContain(
-          'brings it back',
+          'would not read back as written',
         );
       }
       const amounts = kv.collection(
         'amounts/',
         z.instanceof(Amount).transform((amount) => ({ ...amount })),
       );
-      expect((await errorOf(() => amounts.put('1', new Amount()))).message).toContain('brings it back');
+      expect((await errorOf(() => amounts.put('1', new Amount()))).message).toContain(
+        'would not read back as written',
+      );
       expect(await kv.count()).toBe(0);
 
       const coerced = kv.collection('dates/', z.object({ at: z.coerce.date() }));

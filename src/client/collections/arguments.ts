@@ -2,7 +2,7 @@
 
 import * as check from '../arguments.js';
 import type { CollectionOptions } from '../options.js';
-import { codecs, type Codec, type KnownCodec } from './codecs.js';
+import { codecs, type Codec } from './codecs.js';
 import { Form, versionMax } from './form.js';
 import type { StandardSchema } from './schema.js';
 
@@ -26,7 +26,7 @@ export function formOf<Value, Input>(
   return new Form(schema, codecOf(codec), version, upgrade);
 }
 
-function codecOf<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> | KnownCodec {
+function codecOf<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> {
   if (given === undefined) return codecs.json;
   const codec = typeof given === 'string' && Object.hasOwn(codecs, given) ? codecs[given] : given;
   if (typeof codec === 'object' && check.look('codec', () => isCodec(codec))) return codec;

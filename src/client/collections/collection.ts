@@ -8,7 +8,7 @@ import * as check from '../arguments.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Entry } from '../entry.js';
 import type { KeyRange } from '../key-order.js';
-import type { Keys, Watches } from '../kvorum.js';
+import type { Kvorum } from '../kvorum.js';
 import type {
   CountOptions,
   DeleteOptions,
@@ -25,8 +25,16 @@ import type {
 import { rangeStepOf } from '../transactions/operations.js';
 import type { RangeStep, TransactionScope } from '../transactions/types.js';
 import { rangesOf } from '../watch/arguments.js';
+import type { OpenLiveView } from '../watch/live-view.js';
 import { CollectionEntry } from './entry.js';
 import type { Form } from './form.js';
+import {
+  deleteWithoutLocks,
+  isLockKey,
+  RangeWithoutLocks,
+  readWithoutLocks,
+  unlessLockKey,
+} from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
 import type {
   Collection,
@@ -40,13 +48,13 @@ import type {
 
 export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   readonly prefix: string;
-  readonly #client: Keys & Watches;
+  readonly #client: Kvorum;
   readonly #form: Form<Value, Input>;
   readonly #prefixBytes: ByteString;
   readonly #decode = (stored: Entry): Value => this.#form.decode(stored);
 
   /** Throws INVALID_ARGUMENT or TOO_LARGE for a prefix that cannot be one. */
-  constructor(client: Keys & Watches, prefix: string, form: Form<Value, Input>) {
+  constructor(client: Kvorum, prefix: string, form: Form<Value, Input>) {
     this.#client = client;
     this.#form = form;
     this.#prefixBytes = check.keyOf(prefix, 'prefix');
@@ -62,6 +70,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   put(id: string, value: Input, options?: PutOptions): Promise<WithPrevious<PutResult, Value>> {
     try {
       const key = this.#keyOf(id);
+      refuseLockKey(key, options?.lease);
       const done = this.#client.put(key, this.#form.encode('put', key, value), options);
       if (options === undefined) return done as Promise<WithPrevious<PutResult, Value>>;
       return done.then((result) => this.#withPrevious(result));
@@ -99,7 +108,13 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     options?: DeleteOptions,
   ): Promise<WithPrevious<DeleteResult, Value>> {
     const keys = typeof target === 'string' ? this.#keyOf(target) : this.#spanOf(check.deletionOf(target));
-    return this.#withPrevious(await this.#client.delete(keys, options));
+    const given = check.optionsOf<DeleteOptions>(options ?? check.noOptions, 'delete');
+    // The client refuses these two options for a range.
+    if (typeof keys === 'string' || given.ifRevision !== undefined || given.previous === true) {
+      return this.#withPrevious(await this.#client.delete(keys, options));
+    }
+    const { timeoutMs, signal, guard } = given;
+    return this.#withPrevious(await deleteWithoutLocks(this.#client, keys, { timeoutMs, signal, guard }));
   }
 
   range(options: WithIds<RangeOptions> = check.noOptions): CollectionRange<Value> {
@@ -110,23 +125,33 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
       prefix: undefined,
       after: after === undefined ? undefined : this.#keyOf(after, 'after'),
     };
-    return new TypedRange(this.#client.range({ ...given, ...keys }), this.#toEntry(keysOnly));
+    return new TypedRange(
+      new RangeWithoutLocks(this.#client, { ...given, ...keys }),
+      this.#toEntry(keysOnly),
+    );
   }
 
   async count(options: WithIds<CountOptions> = check.noOptions): Promise<number> {
     const given = check.optionsOf<CountOptions>(options, 'count');
-    return this.#client.count({ ...given, ...this.#spanOf(check.rangeOf(given)), prefix: undefined });
+    const keys = { ...this.#spanOf(check.rangeOf(given)), prefix: undefined, keysOnly: true };
+    let count = 0;
+    // The count of the server includes lock keys.
+    for await (const stored of this.#client.range({ ...given, ...keys })) if (!isLockKey(stored)) count++;
+    return count;
   }
 
   watch(options: WithIds<WatchOptions> = check.noOptions): CollectionWatch<Value> {
     const given = check.optionsOf<WatchOptions>(options, 'watch');
-    const watch = this.#client.watch({ ...given, ...this.#watched(given) });
-    return new TypedWatch(watch, this.prefix, this.#toEntry(given.keysOnly));
+    const withPrevious = check.flagOf(given.previous, 'previous');
+    // Only the previous entry shows whether a deleted key was a lock key.
+    const watch = this.#client.watch({ ...given, ...this.#watched(given), previous: true });
+    return new TypedWatch(watch, this.prefix, this.#toEntry(given.keysOnly), withPrevious);
   }
 
   async live(options: WithIds<LiveOptions> = check.noOptions): Promise<CollectionView<Value>> {
     const given = check.optionsOf<LiveOptions>(options, 'live');
     const view = await this.#client.live({ ...given, ...this.#watched(given) });
+    (view as OpenLiveView).exclude(isLockKey);
     return new TypedView(view, this.prefix, (id) => this.#keyOf(id), this.#toEntry(false));
   }
 
@@ -135,11 +160,13 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
       get: async (id) => this.#readable(await scope.get(this.#keyOf(id))),
       range: async (selection: RangeStep['range'] = {}) => {
         const { start, end, ...rest } = rangeStepOf(selection, 'the range');
-        const entries = await scope.range({ ...rest, ...this.#spanOf({ start, end }) });
+        const keys = { ...rest, ...this.#spanOf({ start, end }) };
+        const entries = await readWithoutLocks((limit) => scope.range({ ...keys, limit }), rest.limit);
         return entries.map(this.#toEntry(rest.keysOnly));
       },
       put: (id, value, options) => {
         const key = this.#keyOf(id);
+        refuseLockKey(key, options?.lease);
         scope.put(key, this.#form.encode('put', key, value), options);
       },
       delete: (id) => scope.delete(this.#keyOf(id)),
@@ -163,7 +190,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
 
   /** Throws INVALID_VALUE now, and not when the value is looked at. */
   #readable(stored: Entry | undefined): CollectionEntry<Value> | undefined {
-    if (stored === undefined) return undefined;
+    if (stored === undefined || isLockKey(stored)) return undefined;
     const entry = this.entryOf(stored);
     if (entry.error !== undefined) throw entry.error;
     return entry;
@@ -172,9 +199,9 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   #withPrevious<Result extends { readonly previous?: Entry | undefined }>(
     result: Result,
   ): WithPrevious<Result, Value> {
-    const { previous } = result;
-    const typed = previous === undefined ? result : { ...result, previous: this.entryOf(previous) };
-    return typed as WithPrevious<Result, Value>;
+    if (result.previous === undefined) return result as WithPrevious<Result, Value>;
+    const previous = unlessLockKey(result.previous);
+    return { ...result, previous: previous && this.entryOf(previous) } as WithPrevious<Result, Value>;
   }
 
   #keyOf(id: unknown, name = 'id'): string {
@@ -203,6 +230,14 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
 }
 
 const endsInWord = /[\p{L}\p{N}]$/u;
+
+/** Such an entry would be stored, and then ignored by every read. */
+function refuseLockKey(key: string, lease: PutOptions['lease']): void {
+  if (!isLockKey({ keyText: key, leaseId: check.leaseIdOf(lease) ?? 0 })) return;
+  throw check.invalid(
+    `key ${check.shown(key)} ends in the hexadecimal id of its own lease, which marks a lock key that collections ignore; choose another id`,
+  );
+}
 
 function withoutValue(): never {
   throw check.invalid('the entry was read with keysOnly, without its value');

@@ -1,13 +1,14 @@
 // The form of a collection's values: schema, codec and version together, between what callers have and the
-// bytes of a key. Must never let a value be written that could not be read again.
+// bytes of a key. A value that would not read back as it was written is refused.
 
 import { concatBytes, toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
-import { valueOf } from '../arguments.js';
+import { shown, valueOf } from '../arguments.js';
 import { errorOfKey } from '../call-errors.js';
 import type { Entry } from '../entry.js';
-import type { Codec, KnownCodec } from './codecs.js';
-import { Misfit, validated, type StandardSchema } from './schema.js';
+import type { AmbiguousCodec, Codec } from './codecs.js';
+import { findDifference, type Difference } from './difference.js';
+import { Misfit, SchemaThrew, validated, type StandardSchema } from './schema.js';
 
 /**
  * Stands before values of version 2 and above, followed by the version as one byte. JSON never begins so, nor
@@ -23,13 +24,13 @@ export type Upgrade<Input> = (old: unknown, version: number) => Input;
 
 export class Form<Value, Input> {
   readonly #schema: StandardSchema<Input, Value>;
-  readonly #codec: Codec<Value> | KnownCodec;
+  readonly #codec: Codec<Value> | AmbiguousCodec;
   readonly #version: number;
   readonly #upgrade: Upgrade<Input> | undefined;
 
   constructor(
     schema: StandardSchema<Input, Value>,
-    codec: Codec<Value> | KnownCodec,
+    codec: Codec<Value> | AmbiguousCodec,
     version: number,
     upgrade: Upgrade<Input> | undefined,
   ) {
@@ -47,21 +48,21 @@ export class Form<Value, Input> {
       made = validated(this.#schema, value);
       body = this.#codec.encode(made);
     } catch (error) {
-      const fact = error instanceof Misfit ? '' : 'the value cannot be encoded: ';
+      const fact =
+        error instanceof Misfit || error instanceof SchemaThrew ? '' : 'the value cannot be encoded: ';
       throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), fact, error);
     }
-    if (!('isKept' in this.#codec && this.#codec.isKept(value, made))) {
-      this.#expectReadable(operation, key, valueOf(body));
-    }
+    this.#expectReadsBack(operation, key, made, valueOf(body));
     return this.#version === 1 && !isMarked(body) ? body : marked(body, this.#version);
   }
 
-  /** What the schema has not changed it takes again; everything else is tried. */
-  #expectReadable(operation: string, key: string, body: Uint8Array): void {
+  /** Every read decodes and validates again, so neither step may change the value. */
+  #expectReadsBack(operation: string, key: string, written: Value, body: Uint8Array): void {
     try {
-      validated(this.#schema, this.#codec.decode(body));
+      const difference = findDifference(written, this.#validated(this.#codec.decode(body)));
+      if (difference !== undefined) throw new Misfit([{ message: describe(difference) }]);
     } catch (error) {
-      const fact = 'the schema does not take what it gave itself, as the codec brings it back: ';
+      const fact = 'the value would not read back as written: ';
       throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), fact, error);
     }
   }
@@ -71,7 +72,10 @@ export class Form<Value, Input> {
     try {
       return this.#read(value);
     } catch (error) {
-      const fact = error instanceof Misfit ? 'does not fit the schema' : 'cannot be decoded';
+      const fact =
+        error instanceof Misfit || error instanceof SchemaThrew
+          ? 'does not fit the schema'
+          : 'cannot be decoded';
       throw errorOf('INVALID_VALUE', 'read', key, `what is stored ${fact}: `, error);
     }
   }
@@ -86,15 +90,35 @@ export class Form<Value, Input> {
       throw new Error(`it is of version ${version}, and this collection knows up to ${this.#version}`);
     }
     const found = this.#codec.decode(body);
-    if (version === this.#version || this.#upgrade === undefined) return validated(this.#schema, found);
+    if (version === this.#version || this.#upgrade === undefined) return this.#validated(found);
     let upgraded: Input;
     try {
       upgraded = this.#upgrade(found, version);
     } catch (cause) {
       throw new Error(`upgrade threw the cause of this error for version ${version}`, { cause });
     }
-    return validated(this.#schema, upgraded);
+    return this.#validated(upgraded);
   }
+
+  #validated(decoded: unknown): Value {
+    try {
+      return validated(this.#schema, decoded);
+    } catch (error) {
+      if (!(error instanceof Misfit && 'reinterpret' in this.#codec)) throw error;
+      return validated(this.#schema, this.#codec.reinterpret(decoded, error.paths));
+    }
+  }
+}
+
+function describe({ path, written, read }: Difference): string {
+  const part = path.length === 0 ? 'it' : path.join('.');
+  return `${part} is written as ${describeValue(written)} and read as ${describeValue(read)}; use a codec that can hold the value, and a schema that leaves its own output unchanged`;
+}
+
+function describeValue(value: unknown): string {
+  if (typeof value !== 'object' || value === null)
+    return typeof value === 'bigint' ? `${value}n` : shown(value);
+  return `an instance of ${(value.constructor as { name?: string } | undefined)?.name ?? 'Object'}`;
 }
 
 function isMarked(body: string | Uint8Array): boolean {
@@ -117,6 +141,7 @@ function errorOf(
   reason: unknown,
 ): KvorumError {
   const message = `${fact}${reason instanceof Error ? reason.message : String(reason)}`;
-  const options = reason instanceof Misfit ? { details: { issues: reason.issues } } : { cause: reason };
+  const cause = reason instanceof SchemaThrew ? reason.cause : reason;
+  const options = reason instanceof Misfit ? { details: { issues: reason.issues } } : { cause };
   return errorOfKey(operation, toByteString(key), new KvorumError(code, message, options));
 }

@@ -28,9 +28,13 @@ export type SchemaInput<Schema extends StandardSchema> = TypesOf<Schema>['input'
 /** What a schema makes of it. */
 export type SchemaValue<Schema extends StandardSchema> = TypesOf<Schema>['output'];
 
+/** Field names and array indexes from the top of a value to one of its parts. */
+export type ValuePath = readonly string[];
+
 /** Why a schema refuses a value. Its message names the first fields and what is wrong with each. */
 export class Misfit extends Error {
   readonly issues: readonly { readonly path: string; readonly message: string }[];
+  readonly paths: readonly ValuePath[];
 
   constructor(issues: readonly SchemaIssue[]) {
     const named = issues.map(({ path = [], message }) => ({ path: path.map(nameOf).join('.'), message }));
@@ -40,6 +44,7 @@ export class Misfit extends Error {
     const more = named.length - shown.length;
     super(`${shown.join('; ')}${more > 0 ? `; and ${more} more` : ''}`);
     this.issues = named;
+    this.paths = issues.map(({ path = [] }) => Array.from(path, nameOf));
   }
 }
 
@@ -49,18 +54,44 @@ function nameOf(segment: PropertyKey | { readonly key: PropertyKey }): string {
   return String(typeof segment === 'object' ? segment.key : segment);
 }
 
-/** What the schema makes of a value. Throws a Misfit, or whatever the schema throws. */
-export function validated<Value>(
-  { '~standard': schema }: StandardSchema<unknown, Value>,
-  value: unknown,
-): Value {
-  const result = schema.validate(value);
-  if (result instanceof Promise) {
-    // Nobody else will listen to it.
-    result.catch(() => undefined);
-    const fact = 'the schema checks this value asynchronously, and a collection needs the answer at once';
-    throw new Misfit([{ message: `${fact}: do before the call what takes time` }]);
+/** A check or transform of a schema threw instead of reporting an issue. `cause` is what it threw. */
+export class SchemaThrew extends Error {
+  constructor(cause: unknown) {
+    super(`a check in the schema threw: ${cause instanceof Error ? cause.message : String(cause)}`, {
+      cause,
+    });
+  }
+}
+
+/** The schema's output for a value. Throws a Misfit or a SchemaThrew. */
+export function validated<Value>(schema: StandardSchema<unknown, Value>, value: unknown): Value {
+  let result: SchemaResult<Value> | Promise<SchemaResult<Value>>;
+  try {
+    result = schema['~standard'].validate(value);
+  } catch (error) {
+    throw new SchemaThrew(error);
+  }
+  if ('then' in result) {
+    // Prevents an unhandled rejection.
+    Promise.resolve(result).catch(() => undefined);
+    throwIfZodCheckThrows(schema, value);
+    const message =
+      'the schema checks this value asynchronously, but a collection needs a synchronous schema; run slow checks before the call';
+    throw new Misfit([{ message }]);
   }
   if (result.issues !== undefined) throw new Misfit(result.issues);
   return result.value;
+}
+
+/**
+ * zod's `validate` returns a promise in two cases: a check is asynchronous, or a check threw. Its `safeParse`
+ * throws in both, and only the message tells them apart in both zod 3 and zod 4.
+ */
+function throwIfZodCheckThrows(schema: StandardSchema<unknown, unknown>, value: unknown): void {
+  const zod = schema as { safeParse?: (value: unknown) => unknown };
+  try {
+    if (schema['~standard'].vendor === 'zod') zod.safeParse?.(value);
+  } catch (error) {
+    if (!(error instanceof Error && /synchronous parse/i.test(error.message))) throw new SchemaThrew(error);
+  }
 }

@@ -6,6 +6,7 @@ import type { EntryRange } from '../kvorum.js';
 import type { CallOptions, WatchPosition } from '../options.js';
 import type { LiveView, Watch, WatchBatch, WatchEvent, WatchStatus } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';
+import { unlessLockKey } from './lock-keys.js';
 import type {
   CollectionChanges,
   CollectionEvent,
@@ -39,26 +40,36 @@ export class TypedRange<Value> implements CollectionRange<Value> {
   }
 }
 
-/** Each batch with typed events. Closed with the iterator below it. */
+/** Each batch with typed events, without those of lock keys. Closed with the iterator below it. */
 class TypedBatches<
-  Batch extends { readonly events: readonly WatchEvent[] },
+  Batch extends { readonly events: readonly WatchEvent[] } & Partial<
+    Pick<WatchBatch, 'kind' | 'isFirst' | 'more'>
+  >,
   Value,
 > implements AsyncIterableIterator<WithEvents<Batch, Value>> {
   readonly #batches: AsyncIterableIterator<Batch>;
   readonly #prefix: string;
   readonly #toEntry: ToEntry<Value>;
+  readonly #withPrevious: boolean;
+  /** The last call of `next`. A call may skip batches, so concurrent calls run one after the other. */
+  #reading: Promise<unknown> = Promise.resolve();
 
-  constructor(batches: AsyncIterableIterator<Batch>, prefix: string, toEntry: ToEntry<Value>) {
+  constructor(
+    batches: AsyncIterableIterator<Batch>,
+    prefix: string,
+    toEntry: ToEntry<Value>,
+    withPrevious: boolean,
+  ) {
     this.#batches = batches;
     this.#prefix = prefix;
     this.#toEntry = toEntry;
+    this.#withPrevious = withPrevious;
   }
 
-  async next(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
-    const next = await this.#batches.next();
-    if (next.done === true) return { done: true, value: undefined };
-    const events = next.value.events.map((event) => this.#typed(event));
-    return { done: false, value: { ...next.value, events } as WithEvents<Batch, Value> };
+  next(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
+    const next = this.#reading.then(() => this.#read());
+    this.#reading = next.catch(() => undefined);
+    return next;
   }
 
   async return(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
@@ -70,22 +81,39 @@ class TypedBatches<
     return this;
   }
 
-  #typed({ keyText, revision, entry, previous }: WatchEvent): CollectionEvent<Value> {
-    const facts = {
-      id: keyText.slice(this.#prefix.length),
-      revision,
-      previous: previous === undefined ? undefined : this.#toEntry(previous),
+  async #read(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
+    for (;;) {
+      const next = await this.#batches.next();
+      if (next.done === true) return { done: true, value: undefined };
+      const batch = next.value;
+      const events = batch.events.flatMap((event) => this.#typed(event) ?? []);
+      // A resync and the parts of a split revision matter even when they are empty.
+      const isWholeRevision = batch.kind === 'changes' && batch.isFirst === true && batch.more === false;
+      if (isWholeRevision && events.length === 0 && batch.events.length > 0) continue;
+      return { done: false, value: { ...batch, events } as WithEvents<Batch, Value> };
+    }
+  }
+
+  #typed(event: WatchEvent): CollectionEvent<Value> | undefined {
+    const entry = unlessLockKey(event.entry);
+    const previous = unlessLockKey(event.previous);
+    const isOfLock = entry !== event.entry || previous !== event.previous;
+    if (isOfLock && entry === undefined && previous === undefined) return undefined;
+    const fields = {
+      id: event.keyText.slice(this.#prefix.length),
+      revision: event.revision,
+      previous: previous === undefined || !this.#withPrevious ? undefined : this.#toEntry(previous),
     };
-    if (entry === undefined) return { kind: 'delete', ...facts, entry };
-    return { kind: 'put', ...facts, entry: this.#toEntry(entry) };
+    if (entry === undefined) return { kind: 'delete', ...fields, entry };
+    return { kind: 'put', ...fields, entry: this.#toEntry(entry) };
   }
 }
 
 export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implements CollectionWatch<Value> {
   readonly #watch: Watch;
 
-  constructor(watch: Watch, prefix: string, toEntry: ToEntry<Value>) {
-    super(watch, prefix, toEntry);
+  constructor(watch: Watch, prefix: string, toEntry: ToEntry<Value>, withPrevious: boolean) {
+    super(watch, prefix, toEntry, withPrevious);
     this.#watch = watch;
   }
 
@@ -161,7 +189,7 @@ export class TypedView<Value> implements CollectionView<Value> {
   }
 
   changes(): AsyncIterableIterator<CollectionChanges<Value>> {
-    return new TypedBatches(this.#view.changes(), this.#prefix, this.#toEntry);
+    return new TypedBatches(this.#view.changes(), this.#prefix, this.#toEntry, true);
   }
 
   close(): void {

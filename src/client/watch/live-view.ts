@@ -38,6 +38,7 @@ export class OpenLiveView implements LiveView {
   /** Of the revision, or the set, that is arriving. */
   #arriving: WatchEvent[] = [];
   #error: KvorumError | undefined;
+  #isExcluded: ((entry: Entry) => boolean) | undefined;
 
   /** `timeoutMs`: of a call that names none. */
   constructor(engine: ClientEngine, query: WatchQuery, timeoutMs: number) {
@@ -85,6 +86,12 @@ export class OpenLiveView implements LiveView {
       const fact = `the view is at revision ${this.#revision}, not at ${revision} within ${timeoutMs} ms`;
       return new KvorumError('TIMEOUT', fact);
     });
+  }
+
+  /** Treats matching entries as absent. Call it before anything reads the view. */
+  exclude(isExcluded: (entry: Entry) => boolean): void {
+    this.#isExcluded = isExcluded;
+    for (const [key, entry] of this.#entries) if (isExcluded(entry)) this.#entries.delete(key);
   }
 
   /** Resolves when the first set is there. */
@@ -160,7 +167,7 @@ export class OpenLiveView implements LiveView {
     for (const { key: bytes, entry } of this.#arriving) {
       const key = toByteString(bytes);
       before.set(key, this.#entries.get(key));
-      if (entry === undefined) entries.delete(key);
+      if (entry === undefined || this.#isExcluded?.(entry) === true) entries.delete(key);
       else entries.set(key, entry);
     }
     this.#arriving = [];

@@ -1,0 +1,81 @@
+// Compares a value with what a read would return for it, to find what a codec or a schema would change.
+
+import { asBuffer } from '../../base/bytes.js';
+
+/** The first part of a value that does not read back as it was written. */
+export interface Difference {
+  readonly path: readonly string[];
+  readonly written: unknown;
+  readonly read: unknown;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/**
+ * Returns `undefined` if the two are the same value. These count as the same: 0 and -0; an absent field and
+ * one that is `undefined`; a Buffer and a Uint8Array; a plain object and an instance of a class without
+ * methods.
+ */
+export function findDifference(written: unknown, read: unknown): Difference | undefined {
+  if (written === read || Object.is(written, read)) return undefined;
+  if (!isObject(written) || !isObject(read) || !haveSameType(written, read)) {
+    return { path: [], written, read };
+  }
+  if (ArrayBuffer.isView(written) || written instanceof ArrayBuffer) {
+    return asBuffer(bytesOf(written)).equals(bytesOf(read)) ? undefined : { path: [], written, read };
+  }
+  const [left, right] = [contentOf(written), contentOf(read)];
+  if (!isObject(left) || !isObject(right)) {
+    return Object.is(left, right) ? undefined : { path: [], written, read };
+  }
+  if (Array.isArray(left) && left.length !== (right as unknown[]).length) return { path: [], written, read };
+  return findInFields(left, right, Object.keys(left)) ?? findInFields(left, right, namesOnlyIn(right, left));
+}
+
+function findInFields(written: object, read: object, names: readonly string[]): Difference | undefined {
+  for (const name of names) {
+    const found = findDifference((written as Fields)[name], (read as Fields)[name]);
+    if (found !== undefined) return { ...found, path: [name, ...found.path] };
+  }
+  return undefined;
+}
+
+function namesOnlyIn(value: object, other: object): string[] {
+  return Object.keys(value).filter((name) => !Object.hasOwn(other, name));
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}
+
+function haveSameType(written: object, read: object): boolean {
+  if (Object.getPrototypeOf(written) === Object.getPrototypeOf(read)) return true;
+  // Tags, unlike prototypes, also match between realms, as in Jest.
+  if (tagOf(written) !== tagOf(read)) return false;
+  return tagOf(written) !== '[object Object]' || !hasMethods(written);
+}
+
+function tagOf(value: object): string {
+  return Object.prototype.toString.call(value);
+}
+
+/** Whether its class gives an object methods or accessors, which a plain copy would lack. */
+function hasMethods(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value) as object | null;
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return false;
+  return Reflect.ownKeys(prototype).some((name) => name !== 'constructor') || hasMethods(prototype);
+}
+
+/** What an object holds, including state that its own fields do not show. */
+function contentOf(value: object): unknown {
+  if (value instanceof Date) return value.getTime();
+  if (value instanceof Map || value instanceof Set) return [...value];
+  if (value instanceof RegExp) return String(value);
+  const { toJSON } = value as Fields;
+  return typeof toJSON === 'function' && Object.keys(value).length === 0 ? toJSON.call(value) : value;
+}
+
+function bytesOf(value: object): Uint8Array {
+  if (!ArrayBuffer.isView(value)) return new Uint8Array(value as ArrayBuffer);
+  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+}

@@ -1,0 +1,139 @@
+// Keeps the keys of locks out of collections. A lock, election or barrier named `stock` stores its holders as
+// `stock/<lease id in hexadecimal>`, the layout of etcd's recipes, which is inside the collection `stock/`.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Revision } from '../../kv/commands.js';
+import type { Entry } from '../entry.js';
+import type { EntryRange, Kvorum } from '../kvorum.js';
+import type { DeleteResult, RangeOptions, RangeSelection, WriteOptions } from '../options.js';
+
+type Client = Pick<Kvorum, 'range' | 'txn' | 'delete'>;
+
+/** Keys in one transaction of a range delete: as many as a command may touch, well within its 2 MiB. */
+const partKeysMax = 10_000;
+const partBytesMax = 1_048_576;
+
+/** Whether the last segment of a key is the id of its own lease. */
+export function isLockKey({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseId'>): boolean {
+  return leaseId > 0 && keyText.endsWith(`/${leaseId.toString(16)}`);
+}
+
+export function unlessLockKey(entry: Entry | undefined): Entry | undefined {
+  return entry === undefined || isLockKey(entry) ? undefined : entry;
+}
+
+/** A range that skips lock keys. They do not count against `limit`. */
+export class RangeWithoutLocks implements EntryRange {
+  readonly #client: Client;
+  readonly #options: RangeOptions;
+  readonly #first: EntryRange;
+
+  constructor(client: Client, options: RangeOptions) {
+    this.#client = client;
+    this.#options = options;
+    this.#first = client.range(options);
+  }
+
+  get revision(): Revision | undefined {
+    return this.#first.revision;
+  }
+
+  async all(): Promise<Entry[]> {
+    const entries: Entry[] = [];
+    for await (const entry of this) entries.push(entry);
+    return entries;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncIterator<Entry, void, void> {
+    let range = this.#first;
+    let missing = this.#options.limit ?? Infinity;
+    for (let limit = missing, skipped = 0; ;) {
+      let last: Entry | undefined;
+      let count = 0;
+      for await (last of range) {
+        count++;
+        if (isLockKey(last)) {
+          skipped++;
+          continue;
+        }
+        yield last;
+        if (--missing === 0) return;
+      }
+      if (last === undefined || count < limit) return;
+      // Requests grow with the lock keys seen, so that a long wait queue takes few of them.
+      limit = missing + skipped;
+      range = this.#client.range({ ...this.#options, after: last.key, limit, revision: range.revision });
+    }
+  }
+}
+
+/** Up to `limit` entries that are not lock keys, for a `read` that cannot continue after a key. */
+export async function readWithoutLocks(
+  read: (limit: number) => Promise<Entry[]>,
+  limit: number,
+): Promise<Entry[]> {
+  for (let requested = limit; ;) {
+    const found = await read(requested);
+    const entries = found.filter((entry) => !isLockKey(entry));
+    if (entries.length >= limit || found.length < requested) return entries.slice(0, limit);
+    requested = limit + 2 * (found.length - entries.length);
+  }
+}
+
+/** Deletes a range except for its lock keys: deleting one would give a held lock to the next waiter. */
+export async function deleteWithoutLocks(
+  client: Client,
+  range: RangeSelection,
+  options: WriteOptions,
+): Promise<DeleteResult> {
+  try {
+    const transaction = { compare: [{ ...range, leaseId: 0 }], success: [{ delete: range }] };
+    const { succeeded, results, revision } = await client.txn(transaction, options);
+    if (succeeded) return { deleted: results[0]?.deleted ?? 0, revision };
+  } catch (error) {
+    // A format level without transactions has no leases either.
+    if (KvorumError.is(error, 'UNSUPPORTED')) return client.delete(range, options);
+    if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+  }
+  return deleteListedKeys(client, range, options);
+}
+
+async function deleteListedKeys(
+  client: Client,
+  range: RangeSelection,
+  options: WriteOptions,
+): Promise<DeleteResult> {
+  const { timeoutMs, signal } = options;
+  const entries = new RangeWithoutLocks(client, { ...range, keysOnly: true, timeoutMs, signal });
+  let deleted = 0;
+  let revision = 0;
+  try {
+    for await (const keys of partsOf(entries)) {
+      const result = await client.txn({ success: keys.map((key) => ({ delete: key })) }, options);
+      for (const step of result.results) deleted += step.deleted ?? 0;
+      revision = result.revision;
+    }
+  } catch (error) {
+    if (deleted === 0 || !KvorumError.is(error)) throw error;
+    throw new KvorumError(error.code, `${error.message}; ${deleted} keys of the range were deleted before`, {
+      outcome: 'unknown',
+      details: { ...error.details, deleted },
+      cause: error,
+    });
+  }
+  return { deleted, revision: revision || (entries.revision ?? 0) };
+}
+
+async function* partsOf(entries: AsyncIterable<Entry>): AsyncGenerator<Uint8Array[]> {
+  let keys: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const { key } of entries) {
+    keys.push(key);
+    bytes += key.length;
+    if (keys.length < partKeysMax && bytes < partBytesMax) continue;
+    yield keys;
+    keys = [];
+    bytes = 0;
+  }
+  if (keys.length > 0) yield keys;
+}

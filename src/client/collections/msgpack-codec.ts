@@ -1,0 +1,94 @@
+// The `msgpack` codec of collections. It writes standard MessagePack only, and reads what other libraries
+// write.
+
+import { Packr } from 'msgpackr/pack';
+import { asBuffer } from '../../base/bytes.js';
+import type { ValuePath } from './schema.js';
+
+// Records are a msgpackr extension that other libraries cannot read.
+const packr = new Packr({ useRecords: false });
+
+const loneSurrogate = /\p{Surrogate}/u;
+
+/** Throws a TypeError for a value that standard MessagePack cannot hold. */
+export function encodeMsgpack(value: unknown): Uint8Array {
+  return packr.pack(toStandard(value, []));
+}
+
+/** Integers that are stored in 64 bits become bigints; see `convertIntegers`. */
+export function decodeMsgpack(bytes: Uint8Array): unknown {
+  return packr.unpack(asBuffer(bytes)) as unknown;
+}
+
+/**
+ * Converts between number and bigint at the paths that a schema rejected. MessagePack has one integer type
+ * and each library chooses its own width, so only the schema knows which JavaScript type is meant.
+ */
+export function convertIntegers(decoded: unknown, rejected: readonly ValuePath[]): unknown {
+  const root = { value: decoded };
+  // Two issues can share a path, and a second conversion would undo the first.
+  for (const path of new Map(rejected.map((each) => [JSON.stringify(each), each])).values()) {
+    let parent: unknown = root;
+    let name = 'value';
+    for (const segment of path) {
+      parent = fieldOf(parent, name);
+      name = segment;
+    }
+    const found = fieldOf(parent, name);
+    if (found === undefined) continue;
+    (parent as Fields)[name] = Number.isSafeInteger(found) ? BigInt(found as number) : toNumbers(found);
+  }
+  return root.value;
+}
+
+type Fields = Record<string, unknown>;
+
+function fieldOf(parent: unknown, name: string): unknown {
+  const isObject = typeof parent === 'object' && parent !== null;
+  return isObject && Object.hasOwn(parent, name) ? (parent as Fields)[name] : undefined;
+}
+
+/** Converts the bigints in a value to numbers, where that is exact. A union rejects a whole object. */
+function toNumbers(value: unknown): unknown {
+  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+  for (const [name, field] of Object.entries(value)) (value as Fields)[name] = toNumbers(field);
+  return value;
+}
+
+/** Reduces a value to the types that msgpackr writes as standard MessagePack. */
+function toStandard(value: unknown, path: string[]): unknown {
+  if (typeof value === 'string' && loneSurrogate.test(value)) throw unsupported('a lone surrogate', path);
+  if (value === undefined) throw unsupported('undefined', path);
+  if (typeof value === 'function' || typeof value === 'symbol') throw unsupported(`a ${typeof value}`, path);
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  if (value instanceof ArrayBuffer) return new Uint8Array(value);
+  // For these msgpackr reserves `byteLength` bytes but fills only `length` of them, which would store
+  // leftovers of other values from its buffer.
+  if (ArrayBuffer.isView(value)) throw unsupported(`a ${value.constructor.name}`, path);
+  if (value instanceof Date) {
+    if (Number.isNaN(value.getTime())) throw unsupported('an invalid Date', path);
+    return new Date(value.getTime());
+  }
+  const child = (name: unknown, field: unknown): unknown => {
+    path.push(String(name));
+    const standard = toStandard(field, path);
+    path.pop();
+    return standard;
+  };
+  if (Array.isArray(value) || value instanceof Set) {
+    return Array.from(value as Iterable<unknown>, (item, index) => child(index, item));
+  }
+  const { toJSON } = value as Fields;
+  const json: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value;
+  if (json !== value) return toStandard(json, path);
+  const fields: [unknown, unknown][] =
+    value instanceof Map ? [...value] : Object.entries(value).filter(([, field]) => field !== undefined);
+  return new Map(fields.map(([name, field]) => [child(name, name), child(name, field)]));
+}
+
+function unsupported(what: string, path: readonly string[]): TypeError {
+  return new TypeError(
+    `MessagePack cannot hold ${what}${path.length === 0 ? '' : ` (at ${path.join('.')})`}`,
+  );
+}
