@@ -28,7 +28,7 @@ export function killTests(): void {
 
 /** `mutant`: the id of one in the list. */
 export async function runTest({ file, name }: KillingTest, mutant?: string): Promise<TestOutcome> {
-  const config = mutant === undefined ? 'vitest.config.ts' : 'test/mutants/vitest.config.ts';
+  const config = 'test/mutants/vitest.config.ts';
   const pattern = `${name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}$`;
   const options = ['--config', config, '--reporter', 'json', '--silent', '--testNamePattern', pattern];
   const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_MUTANT: mutant });

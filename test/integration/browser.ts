@@ -2,19 +2,12 @@
 // that is the only way to a width of 390 pixels. Started with a profile of its own, and ended by its process.
 
 import { spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { WebSocket } from 'ws';
 import { until } from '../waiting.js';
-
-const candidates = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
-
-/** Where a browser is installed (or KVORUM_BROWSER says it is); `undefined`: nowhere. */
-export function findBrowser(): string | undefined {
-  return [process.env['KVORUM_BROWSER'] ?? '', ...candidates].find((path) => path !== '' && existsSync(path));
-}
 
 export interface PageView {
   /** What a script says in the page, as JSON. */
@@ -42,7 +35,12 @@ export class Browser {
     const profile = mkdtempSync(join(tmpdir(), 'kvorum-browser-'));
     const flags = [
       '--headless=new',
-      '--no-sandbox',
+      // Chromium refuses to run as root with its sandbox.
+      ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
+      '--disable-background-networking',
+      '--disable-component-update',
+      '--disable-sync',
+      '--disable-quic',
       '--disable-gpu',
       '--disable-dev-shm-usage',
       '--no-first-run',

@@ -1,0 +1,33 @@
+// Chaos reports of fixed runs, for tests of their HTML and for tests in a browser.
+
+import { renderReport } from '../../src/chaos/report/report.js';
+import type { ChaosEvidence } from '../../src/chaos/run.js';
+import { judge } from '../../src/chaos/verdict.js';
+import { evidence, loadFromNs, operation, staleOperations } from './evidence.js';
+
+export const report = (part: Partial<ChaosEvidence> = {}): string => {
+  const all = evidence(part);
+  return renderReport(all, judge(all));
+};
+
+export const script = `document.title='broken'`;
+export const hostile = `"><img src=x onerror="${script}"></script><script>${script}</script>\u202e`;
+
+/** A run in which every text that comes from outside is this one; names of nodes end differently. */
+export function foreignRun(text: string): Partial<ChaosEvidence> {
+  const node = (id: string): string => `${text}${id}`;
+  const { phases, leaderships, faults } = evidence();
+  const put = operation('c1.1', { op: 'put', k: text, v: text }, 7_100, 5, { st: 'ok', rev: 5 });
+  const get = operation('c1.2', { op: 'get', k: text }, 7_200, 5, { st: 'ok', v: null, ver: 0 });
+  return {
+    operations: [...staleOperations(), put, get],
+    phases: phases.map((phase) => ({ ...phase, node: node(phase.node), condition: text })),
+    leaderships: leaderships.map((led) => ({ ...led, node: node(led.node) })),
+    faults: faults.map((one) => ({ ...one, nodes: one.nodes.map(node), pairs: [], words: text })),
+    troubles: [{ node: node('n1'), words: text, fromNs: loadFromNs, toNs: loadFromNs + 2e9 }],
+    problems: [text],
+    exits: [{ nodeId: node('n1'), how: text, lastLine: text }],
+    convergence: { kind: 'not', reason: text },
+    lostLoad: text,
+  };
+}

@@ -1,0 +1,126 @@
+// The chaos report in Chromium. KVORUM_SCREENSHOTS=<directory> keeps the screenshots.
+
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { evidence, fault, loadFromNs } from '../chaos/evidence.js';
+import { foreignRun, hostile, report } from '../chaos/reports.js';
+import { Browser } from './browser.js';
+import { describeWithProgram } from './programs.js';
+
+describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kvorum-report-'));
+  let browser: Browser;
+
+  beforeAll(async () => {
+    browser = await Browser.start(browserPath);
+  });
+
+  afterAll(async () => {
+    await browser.stop();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  const page = (html: string): string => {
+    const path = join(folder, 'report.html');
+    writeFileSync(path, html);
+    return pathToFileURL(path).href;
+  };
+
+  const hostileRun = foreignRun(`${hostile} ${'long'.repeat(100)}`);
+
+  test.each([
+    [360, 'light', 'sound', {}],
+    [1_280, 'dark', 'sound', {}],
+    [360, 'dark', 'hostile', hostileRun],
+    [1_280, 'light', 'hostile', hostileRun],
+  ] as const)(
+    '%i pixels, %s, %s: drawn, nothing beyond the edge, no complaint',
+    async (width, scheme, name, part) => {
+      const view = await browser.open(page(report(part)), width, 900, scheme);
+      const found = await view.evaluate(`(() => {
+      const canvas = document.getElementById('timeline');
+      const pixels = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data;
+      const colours = new Set();
+      for (let at = 0; at < pixels.length; at += 4) {
+        if (pixels[at + 3] === 255) colours.add(pixels.slice(at, at + 3).join());
+      }
+      return {
+        drawn: document.documentElement.dataset.timeline,
+        beyond: document.documentElement.scrollWidth - document.documentElement.clientWidth,
+        title: document.title,
+        colours: colours.size,
+        images: document.images.length,
+      };
+    })()`);
+      expect(found).toMatchObject({ drawn: 'drawn', beyond: 0, images: 0 });
+      expect((found as { title: string }).title).toMatch(/^kvorum chaos: /);
+      expect((found as { colours: number }).colours).toBeGreaterThan(5);
+      expect(view.complaints).toEqual([]);
+      const picture = await view.screenshot();
+      expect(picture.subarray(1, 4).toString()).toBe('PNG');
+      const keep = process.env['KVORUM_SCREENSHOTS'];
+      if (keep !== undefined) writeFileSync(join(keep, `report-${name}-${width}-${scheme}.png`), picture);
+    },
+  );
+
+  test('zooms by button, by key and to a fault, and tells what is under the pointer', async () => {
+    const view = await browser.open(page(report()), 1_280, 900, 'light');
+    const picture = `document.getElementById('timeline').toDataURL()`;
+    const settle = `new Promise((done) => {
+      requestAnimationFrame(() => requestAnimationFrame(() => done(${picture})));
+    })`;
+    const whole = await view.evaluate(settle);
+    const zoomed = await view.evaluate(`document.querySelector('[data-zoom="0.5"]').click(); ${settle}`);
+    expect(zoomed).not.toBe(whole);
+    const press = (key: string): string =>
+      `document.getElementById('timeline').dispatchEvent(new KeyboardEvent('keydown', { key: '${key}' }));
+      ${settle}`;
+    expect(await view.evaluate(press('0'))).toBe(whole);
+    expect(await view.evaluate(press('+'))).not.toBe(whole);
+    await view.evaluate(press('0'));
+    expect(await view.evaluate(`document.querySelector('[data-show]').click(); ${settle}`)).not.toBe(whole);
+    await view.evaluate(press('0'));
+    const told = await view.evaluate(`(() => {
+      const canvas = document.getElementById('timeline'), box = canvas.getBoundingClientRect();
+      const at = { clientX: box.left + 64 + (box.width - 72) * 2 / 9.1, clientY: box.top + 12 };
+      canvas.dispatchEvent(new PointerEvent('pointermove', at));
+      return document.getElementById('readout').textContent;
+    })()`);
+    expect(told).toBe('fault 1, kill: SIGKILL to n1 (at 0:01.00, 2.0 s)');
+  });
+
+  test('names a fault and a term on the timeline only where the name fits', async () => {
+    const fromNs = loadFromNs + 2e9;
+    const [phase, ...phases] = evidence().phases;
+    if (phase === undefined) throw new Error('there is a phase');
+    // Some 50 pixels: room for "term 2", not for a number of nine digits.
+    const short = { ...phase, term: 123_456_789, fromNs, toNs: fromNs + 4e8 };
+    const narrow = fault({ kind: 'flapping', words: 'n1', fromNs, toNs: fromNs + 3e8 });
+    const run = { faults: [narrow, fault()], phases: [short, ...phases] };
+    const view = await browser.open(page(report(run)), 1_280, 900, 'light');
+    const drawnAfter = (action: string): string => `(() => {
+      const texts = [], draw = CanvasRenderingContext2D.prototype.fillText;
+      CanvasRenderingContext2D.prototype.fillText = function (text, ...place) {
+        texts.push(text);
+        return draw.call(this, text, ...place);
+      };
+      ${action};
+      return new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(texts))));
+    })()`;
+    const key = `new KeyboardEvent('keydown', { key: '0' })`;
+    const press = `document.getElementById('timeline').dispatchEvent(${key})`;
+    const whole = await view.evaluate(drawnAfter(press));
+    expect(whole).toContain('kill');
+    expect(whole).not.toContain('flapping');
+    expect(whole).toContain('term 3');
+    expect(whole).not.toContain('term 123456789');
+    const show = `[...document.querySelectorAll('tr')].find((row) => /flapping/.test(row.textContent))
+        .querySelector('[data-show]').click()`;
+    const near = await view.evaluate(drawnAfter(show));
+    expect(near).toContain('flapping');
+    expect(near).toContain('term 123456789');
+  });
+});
