@@ -9,6 +9,7 @@ import { membersMax } from '../../server/config/members.js';
 import { visible } from '../terminal/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { makeFolder } from '../terminal/folders.js';
+import { ignoreInGit } from '../terminal/git-ignore.js';
 import { LocalCluster, savedPorts, savedTls, takenPort, type NodeExit } from '../local-cluster.js';
 import { readableLogLine } from '../terminal/log-lines.js';
 import { defaultDevPort } from '../terminal/endpoints.js';
@@ -52,6 +53,7 @@ export function addDevCommand(program: Command): void {
       const ports = choosePorts(flags);
       await refuseTakenPort(ports);
       makeFolder('--data-dir', flags.dataDir);
+      ignoreInGit(flags.dataDir, ['/cluster.json', '/certs/', ...ports.map((_port, at) => `/n${at + 1}/`)]);
       const session = new DevSession(flags.dataDir, ports, flags.tls === true || savedTls(flags.dataDir));
       process.exitCode = await session.run();
     });
