@@ -3,12 +3,14 @@
 // that hint. The wait between tries is random ("full jitter"), so that peers of a restarted node do not
 // arrive in step.
 
+import { randomFillSync } from 'node:crypto';
 import type { createConnection, Socket, TcpNetConnectOpts } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket, type ClientOptions } from 'ws';
 import { assert } from '../base/assert.js';
 import type { Identity, NodeId } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
+import { connectionHeader, FrameMasks, isDirectLoopback } from '../wire/masking.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
 import type { Security } from './security.js';
@@ -31,15 +33,6 @@ export interface DialerOptions {
 
 /** Of what a node says that refuses this one. */
 const refusalBytesMax = 500;
-
-/**
- * Masking (RFC 6455 §5.3) protects proxies from what browsers can be made to send, and costs a copy of every
- * byte. An all-zero mask is a valid one that leaves the bytes as they are, and ws then skips the work on both
- * sides.
- */
-function zeroMask(mask: Buffer): void {
-  mask.fill(0);
-}
 
 export class Dialer {
   readonly peerId: NodeId;
@@ -102,10 +95,11 @@ export class Dialer {
   }
 
   private connect(): void {
+    const masks = new FrameMasks(randomFillSync);
     let attempt: WebSocket;
     try {
       const scheme = this.security === undefined ? 'ws' : 'wss';
-      attempt = new WebSocket(`${scheme}://${this.address}/raft`, this.socketOptions());
+      attempt = new WebSocket(`${scheme}://${this.address}/raft`, this.socketOptions(masks));
     } catch (error) {
       // An address that is none. Reported like a failed try, but not from inside `start`.
       this.timer = setTimeout(() => this.fail((error as Error).message), 0);
@@ -118,7 +112,12 @@ export class Dialer {
     }, this.limits.dialTimeoutMs);
     let reason = 'closed before it was open';
     let socket: Socket | undefined;
-    attempt.on('upgrade', (response) => (socket = response.socket));
+    attempt.on('upgrade', (response) => {
+      socket = response.socket;
+      // TLS between members ends at the member itself, so no proxy sees the frames.
+      const isEncrypted = this.security !== undefined;
+      if (isEncrypted || isDirectLoopback(socket, response.headers[connectionHeader])) masks.disable();
+    });
     let isRefused = false;
     attempt.on('error', (error: NodeJS.ErrnoException) => {
       // What the system says is about the way there; all else about who answers.
@@ -152,7 +151,7 @@ export class Dialer {
   }
 
   /** `closeTimeout` is an option of ws that its type declarations do not have yet. */
-  private socketOptions(): ClientOptions & { closeTimeout: number } {
+  private socketOptions(masks: FrameMasks): ClientOptions & { closeTimeout: number } {
     const { security, peerId } = this;
     // With a function of its own ws takes no agent: none keeps a session that could be resumed.
     const connect = (options: TcpNetConnectOpts): Socket | undefined =>
@@ -163,7 +162,7 @@ export class Dialer {
       maxPayload: wireLimits.messageBytesMax,
       closeTimeout: this.limits.closeTimeoutMs,
       followRedirects: false,
-      generateMask: zeroMask,
+      generateMask: masks.generate,
     };
   }
 

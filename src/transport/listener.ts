@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
 import type { Report } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
+import { connectionHeader, connectionHeaderOf } from '../wire/masking.js';
 import type { TransportEvent } from './events.js';
 import { Doors, originOf, type NoPlace, type PlaceKind } from './doors.js';
 import { HttpTurns, pathOf, refuseConnection, type HttpRoutes } from './http.js';
@@ -70,6 +71,10 @@ export class Listener {
       closeTimeout: limits.closeTimeoutMs,
     };
     this.upgrades = new WebSocketServer(upgradeOptions);
+    this.upgrades.on('headers', (headers, { socket }) => {
+      const connection = connectionHeaderOf(socket);
+      if (connection !== undefined) headers.push(`${connectionHeader}: ${connection}`);
+    });
     this.server.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
   }
 

@@ -1,0 +1,64 @@
+// Chooses the masking keys of WebSocket frames. Random keys stop a proxy from mistaking user data for HTTP
+// (RFC 6455 §5.3 and §10.3), at the cost of a pass over every byte on both sides. An all-zero key, for which
+// ws skips both passes, is used only after a connection has been shown to have no proxy that reads it.
+
+/** Header of the upgrade response: the loopback connection as the node sees it. */
+export const connectionHeader = 'kvorum-connection';
+
+/** The fields of `net.Socket` that identify a connection. */
+export interface SocketEnds {
+  readonly remoteAddress?: string | undefined;
+  readonly remotePort?: number | undefined;
+  readonly localPort?: number | undefined;
+}
+
+/** The value of `connectionHeader` for an accepted socket; `undefined` unless it is a loopback one. */
+export function connectionHeaderOf(accepted: SocketEnds): string | undefined {
+  return isLoopback(accepted) ? `${accepted.remotePort} ${accepted.localPort}` : undefined;
+}
+
+/**
+ * Whether the node accepted the very loopback connection that was dialed. A loopback address alone proves
+ * nothing, because sidecars and port forwards listen there. They reach the node from another port.
+ */
+export function isDirectLoopback(dialed: SocketEnds | undefined, header: unknown): boolean {
+  return dialed !== undefined && isLoopback(dialed) && header === `${dialed.localPort} ${dialed.remotePort}`;
+}
+
+function isLoopback({ remoteAddress = '' }: SocketEnds): boolean {
+  return /^(?:::ffff:)?127\.|^::1$/.test(remoteAddress);
+}
+
+const keyBytes = 4;
+const poolBytes = 1_024;
+
+/** The masking keys of one connection: random until `disable` is called. */
+export class FrameMasks {
+  private readonly fillSecurely: (bytes: Uint8Array) => void;
+  private readonly pool = new Uint8Array(poolBytes);
+  private used = poolBytes;
+  private isDisabled = false;
+
+  /** `fillSecurely` fills its argument from a cryptographically strong source. */
+  constructor(fillSecurely: (bytes: Uint8Array) => void) {
+    this.fillSecurely = fillSecurely;
+  }
+
+  /** Call only when no proxy can read the connection. */
+  disable(): void {
+    this.isDisabled = true;
+  }
+
+  /** The `generateMask` option of ws. */
+  readonly generate = (mask: Uint8Array): void => {
+    if (this.isDisabled) {
+      mask[0] = mask[1] = mask[2] = mask[3] = 0;
+      return;
+    }
+    if (this.used === poolBytes) {
+      this.fillSecurely(this.pool);
+      this.used = 0;
+    }
+    for (let at = 0; at < keyBytes; at++) mask[at] = this.pool[this.used++] as number;
+  };
+}
