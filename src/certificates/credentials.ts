@@ -1,26 +1,32 @@
-// What one side of a connection proves itself with, and whom it believes: read from PEM texts and checked as
-// a whole before any of it is used. The key is given to TLS and to nobody else; no printing of the object
-// shows it.
+// The certificate, key and trusted CAs of one side of a connection: read from PEM texts, validated as a whole,
+// and rewritten in the order and form that OpenSSL needs. The key is given to TLS only, and printing the
+// object does not show it.
 
-import { createPrivateKey, type KeyObject, type X509Certificate } from 'node:crypto';
+import type { KeyObject, X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
-import { certificatesIn, isSignedBy, oneLine } from './x509.js';
+import { buildChain, isTrustAnchor, type Chain } from './chain.js';
+import { allowsPurpose, findConstraintFault, type Purpose } from './constraints.js';
+import { objectId, sequence } from './der.js';
+import { encodePem, readCertificates, readKey, type NamedText } from './pem.js';
+import { expiryMsOf, isAuthority, isSelfIssued, oneLine, purposes } from './x509.js';
 
-/** A text, and what it is called in errors: a file, an option. */
-export interface NamedText {
-  readonly source: string;
-  readonly text: string;
-}
+export type { NamedText };
 
 export interface CredentialTexts {
-  /** One or more authorities, after each other. */
+  /** One or more trusted CAs, roots or intermediates. */
   readonly ca: NamedText;
-  /** The own certificate, followed by those between it and the authority. With `key`, or neither. */
+  /** The own certificate and its intermediate CAs, in any order. With `key`, or neither. */
   readonly certificate?: NamedText | undefined;
   readonly key?: NamedText | undefined;
   /** Of the key, when it is encrypted. */
   readonly passphrase?: string | undefined;
 }
+
+/**
+ * `earlyMs` for a process that is starting. It has no older certificate to use meanwhile, and the clock of a
+ * CA that does not backdate may be ahead. Connections are retried until the certificate is valid.
+ */
+export const startupEarlyMs = 60_000;
 
 /** As node:tls takes it. */
 export interface TlsMaterial {
@@ -29,132 +35,198 @@ export interface TlsMaterial {
   readonly key?: string;
 }
 
+interface Time {
+  readonly nowMs: number;
+  readonly earlyMs: number;
+}
+
 export class Credentials {
   readonly authorities: readonly X509Certificate[];
-  /** The own certificate. */
-  readonly certificate: X509Certificate | undefined;
+  /** Whether an intermediate CA is trusted without its root. */
+  readonly hasIntermediateAnchor: boolean;
+  /** Of the own certificate, as it is presented. */
+  readonly chain: Chain | undefined;
   readonly #ca: string;
-  readonly #chain: string | undefined;
   readonly #key: KeyObject | undefined;
 
-  /** Throws `CONFIG`, naming the file or option and what is wrong with it. */
-  constructor(texts: CredentialTexts, nowMs: number) {
+  /**
+   * `earlyMs`: accepts certificates that become valid within this time. Throws `CONFIG`, naming the file or
+   * option and what is wrong with it.
+   */
+  constructor(texts: CredentialTexts, nowMs: number, earlyMs = 0) {
     const { ca, certificate, key, passphrase } = texts;
-    this.authorities = readCertificates(ca);
-    const current = checkAuthorities(this.authorities, ca.source, nowMs);
-    this.#ca = ca.text;
+    const time = { nowMs, earlyMs };
+    const authorities = readCertificates(ca);
+    checkAuthorities(authorities, ca.source, time);
+    const anchors = authorities.filter((one) => !isSelfIssued(one) && isTrustAnchor(one, authorities));
+    this.authorities = authorities;
+    this.hasIntermediateAnchor = anchors.length > 0;
+    // Of two copies of a certificate, OpenSSL keeps the first.
+    this.#ca = [...anchors.map(encodeTrustAnchor), ...authorities].join('');
     if (certificate === undefined || key === undefined) {
       if (certificate === undefined && key === undefined) return;
       const [given, missing] = certificate === undefined ? [key, 'certificate'] : [certificate, 'key'];
       throw new KvorumError('CONFIG', `${given?.source} is of no use without its ${missing}: give both`);
     }
-    const [own, ...between] = readCertificates(certificate);
-    this.certificate = own;
-    this.#chain = certificate.text;
+    const inFile = bestFirst(readCertificates(certificate), time);
     this.#key = readKey(key, passphrase);
-    if (own === undefined) return;
-    if (!own.checkPrivateKey(this.#key)) {
-      throw new KvorumError('CONFIG', `the key ${key.source} does not belong to ${certificate.source}`);
+    const leaf = findLeaf(inFile, this.#key, certificate.source, key.source);
+    checkTimes(leaf, certificate.source, time);
+    const chain = chooseChain(leaf, inFile, bestFirst(authorities, time), time);
+    if (!chain.isTrusted) throw untrustedError(chain, authorities, certificate.source, ca.source);
+    for (const one of chain.path.slice(1)) {
+      checkTimes(one, `a CA in ${authorities.includes(one) ? ca.source : certificate.source}`, time);
     }
-    checkTimes(own, certificate.source, nowMs);
-    checkIssued(own, [...between, ...current], certificate.source, ca.source);
+    this.chain = { ...chain, presented: certificatesToPresent(chain, nowMs) };
+  }
+
+  /** The own certificate. */
+  get certificate(): X509Certificate | undefined {
+    return this.chain?.leaf;
   }
 
   /** When the own certificate ends, milliseconds since 1970. */
   get expiresAtMs(): number | undefined {
-    return this.certificate === undefined ? undefined : Date.parse(this.certificate.validTo);
+    return this.certificate === undefined ? undefined : expiryMsOf(this.certificate);
+  }
+
+  /** Throws `CONFIG` if peers would reject the own certificate, read from `source`, on one of these sides. */
+  checkUsableAs(needed: readonly Purpose[], source: string): void {
+    const fault = findConstraintFault(this.chain?.path ?? [], needed);
+    if (fault !== undefined) throw new KvorumError('CONFIG', `${source}: ${fault}`);
+  }
+
+  /**
+   * Whether the chain of a peer reaches a trust anchor that is valid at `nowMs`. OpenSSL does not check the
+   * dates of an intermediate that `encodeTrustAnchor` has marked.
+   */
+  hasValidAnchor({ issuers }: Chain, nowMs: number): boolean {
+    const { authorities } = this;
+    const time = { nowMs, earlyMs: 0 };
+    return issuers.some(
+      (one) => authorities.includes(one) && isCurrent(one, time) && isTrustAnchor(one, authorities),
+    );
   }
 
   forTls(): TlsMaterial {
     const ca = this.#ca;
-    if (this.#chain === undefined || this.#key === undefined) return { ca };
-    return { ca, cert: this.#chain, key: this.#key.export({ type: 'pkcs8', format: 'pem' }).toString() };
+    if (this.chain === undefined || this.#key === undefined) return { ca };
+    const cert = [this.chain.leaf, ...this.chain.presented].join('');
+    return { ca, cert, key: this.#key.export({ type: 'pkcs8', format: 'pem' }).toString() };
   }
 }
 
-/** At least one. Throws `CONFIG`. */
-export function readCertificates({ source, text }: NamedText): X509Certificate[] {
-  let found: X509Certificate[];
-  try {
-    found = certificatesIn(text);
-  } catch (cause) {
-    const reason = (cause as Error).message;
-    throw new KvorumError('CONFIG', `${source} has a certificate that cannot be read: ${reason}`, { cause });
-  }
-  if (found.length > 0) return found;
-  const isKey = text.includes('PRIVATE KEY-----');
-  const fact = isKey ? 'is a key, and a certificate is needed' : 'has no certificate in PEM';
-  throw new KvorumError('CONFIG', `${source} ${fact} (-----BEGIN CERTIFICATE-----)`);
+/**
+ * OpenSSL ends a chain at an intermediate only if that has trust settings (`openssl x509 -addtrust`); Node's
+ * TLS server ignores `allowPartialTrustChain`. The settings override the CA's extended key usage, so they
+ * repeat it.
+ */
+function encodeTrustAnchor(authority: X509Certificate): string {
+  const allowed = (['server', 'client'] as const).filter((purpose) => allowsPurpose(authority, purpose));
+  if (allowed.length === 0) return '';
+  const settings = sequence(sequence(...allowed.map((purpose) => objectId(purposes[purpose]))));
+  return encodePem('TRUSTED CERTIFICATE', Buffer.concat([authority.raw, settings]));
 }
 
-/** Throws `CONFIG`. */
-export function readKey({ source, text }: NamedText, passphrase?: string): KeyObject {
-  if (!text.includes('PRIVATE KEY-----')) {
-    throw new KvorumError('CONFIG', `${source} has no private key in PEM (-----BEGIN PRIVATE KEY-----)`);
-  }
-  try {
-    return createPrivateKey(passphrase === undefined ? text : { key: text, passphrase });
-  } catch (cause) {
-    const isEncrypted = text.includes('ENCRYPTED');
-    const advice =
-      passphrase === undefined
-        ? 'is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE, or passphrase in tls)'
-        : 'has another passphrase than the one that was given';
-    // What OpenSSL says of a key stays out of messages.
-    const fact = isEncrypted ? advice : 'has a private key that cannot be read';
-    throw new KvorumError('CONFIG', `${source} ${fact}`, {
-      details: { code: (cause as NodeJS.ErrnoException).code },
-    });
-  }
+function isCurrent(certificate: X509Certificate, { nowMs, earlyMs }: Time): boolean {
+  return Date.parse(certificate.validFrom) <= nowMs + earlyMs && nowMs <= expiryMsOf(certificate);
 }
 
-/** Those that are valid now. One that has ended must not keep the others from being used. */
-function checkAuthorities(
-  authorities: readonly X509Certificate[],
+/** Valid certificates first, and then those that expire last: a file may hold a renewal and its predecessor. */
+function bestFirst(certificates: readonly X509Certificate[], time: Time): X509Certificate[] {
+  const rank = (one: X509Certificate): number => Number(isCurrent(one, time));
+  return [...certificates].sort((a, b) => rank(b) - rank(a) || expiryMsOf(b) - expiryMsOf(a));
+}
+
+function findLeaf(
+  certificates: readonly X509Certificate[],
+  key: KeyObject,
   source: string,
-  nowMs: number,
-): readonly X509Certificate[] {
-  const strange = authorities.find(({ ca }) => !ca);
-  if (strange !== undefined) {
-    const fact = `${source} has a certificate that may not sign others (${oneLine(strange.subject)})`;
-    throw new KvorumError('CONFIG', `${fact}: give that of the authority`);
+  keySource: string,
+): X509Certificate {
+  const leaf = certificates.find((one) => one.checkPrivateKey(key));
+  if (leaf !== undefined) return leaf;
+  if (certificates.every(({ ca }) => ca)) {
+    throw new KvorumError('CONFIG', `${source} has only CA certificates, and none for the key ${keySource}`);
   }
-  const current = authorities.filter(
-    ({ validFrom, validTo }) => Date.parse(validFrom) <= nowMs && nowMs <= Date.parse(validTo),
-  );
-  if (current.length === 0) for (const authority of authorities) checkTimes(authority, source, nowMs);
-  return current;
+  throw new KvorumError('CONFIG', `the key ${keySource} does not belong to ${source}`);
 }
 
-function checkTimes(certificate: X509Certificate, source: string, nowMs: number): void {
-  const { ca: isAuthority, subject, validFrom, validTo } = certificate;
+/** Prefers a path of valid CAs. Any other path serves to name the CA that is not valid. */
+function chooseChain(
+  leaf: X509Certificate,
+  inFile: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+  time: Time,
+): Chain {
+  const isValid = (one: X509Certificate): boolean => isCurrent(one, time);
+  const any = buildChain(leaf, inFile, authorities);
+  const { path, isTrusted } = buildChain(leaf, inFile.filter(isValid), authorities.filter(isValid));
+  // Leaving out an expired root must not turn the intermediate below it into a trust anchor.
+  return isTrusted && isTrustAnchor(path.at(-1) ?? leaf, authorities) ? { ...any, path } : any;
+}
+
+/**
+ * The intermediates of the path in order, then other CAs above the leaf for peers that trust another root.
+ * If that is nothing, OpenSSL would add the root by itself.
+ */
+function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Certificate[] {
+  const all = [...path.slice(1), ...issuers.filter((one) => nowMs <= expiryMsOf(one))];
+  const distinct = new Map(all.map((one) => [one.fingerprint256, one]));
+  const intermediates = [...distinct.values()].filter((one) => !isSelfIssued(one));
+  return intermediates.length > 0 ? intermediates : path.slice(1);
+}
+
+/** An expired CA is an error only if no other is valid: it must not keep the others from being used. */
+function checkAuthorities(authorities: readonly X509Certificate[], source: string, time: Time): void {
+  const strange = authorities.find((one) => !isAuthority(one));
+  if (strange !== undefined) {
+    throw new KvorumError(
+      'CONFIG',
+      `${source} has a certificate that may not sign others (${oneLine(strange.subject)}): a CA needs basicConstraints CA:TRUE and the key usage keyCertSign`,
+    );
+  }
+  if (authorities.some((one) => isCurrent(one, time))) return;
+  for (const authority of authorities) checkTimes(authority, source, time);
+}
+
+function checkTimes(certificate: X509Certificate, source: string, time: Time): void {
+  if (isCurrent(certificate, time)) return;
+  const { subject, validFrom, validTo } = certificate;
   const who = `${source} (${oneLine(subject)})`;
-  if (Date.parse(validTo) < nowMs) {
-    const advice = isAuthority ? '' : ': make another one (kvorum cert renew)';
+  if (expiryMsOf(certificate) < time.nowMs) {
+    const advice = isAuthority(certificate) ? '' : ': make another one (kvorum cert renew)';
     throw new KvorumError('CONFIG', `${who} has expired on ${validTo}${advice}`);
   }
-  if (Date.parse(validFrom) <= nowMs) return;
-  const fact = `${who} is valid from ${validFrom} on, and it is ${new Date(nowMs).toUTCString()} here`;
+  const fact = `${who} is valid from ${validFrom} on, and it is ${new Date(time.nowMs).toUTCString()} here`;
   throw new KvorumError('CONFIG', fact);
 }
 
-/** Up to an authority, or nobody who trusts that one would believe it. */
-function checkIssued(
-  own: X509Certificate,
-  others: readonly X509Certificate[],
+/** Explains where the chain breaks off. */
+function untrustedError(
+  { leaf, path, presented }: Chain,
+  authorities: readonly X509Certificate[],
   source: string,
   caSource: string,
-): void {
-  let at = own;
-  for (let steps = 0; steps <= others.length; steps++) {
-    const issuer = others.find((one) => isSignedBy(at, one));
-    if (issuer === undefined) break;
-    if (issuer.checkIssued(issuer)) return;
-    at = issuer;
+): KvorumError {
+  const top = path.at(-1) ?? leaf;
+  const namesakes = [...authorities, ...presented].filter(
+    (one) => one.subject === top.issuer && !path.includes(one),
+  );
+  const signer = namesakes.find((one) => top.verify(one.publicKey));
+  let cause = `: add that CA to ${caSource} or, if it is an intermediate, to ${source}`;
+  if (signer !== undefined && !isAuthority(signer)) {
+    cause = ', which may not sign others: a CA needs basicConstraints CA:TRUE and the key usage keyCertSign';
+  } else if (signer !== undefined) {
+    cause = ', and its authority key identifier names another certificate of that CA: reissue it';
+  } else if (namesakes.length > 0) {
+    // Each kvorum cert init and rotate makes one of the same name.
+    cause = ', another one of the same name: kvorum cert show tells them apart';
+  } else if (isSelfIssued(top)) {
+    cause = top === leaf ? ': it is self-signed' : `: add that root to ${caSource} to trust it`;
   }
-  const fact = `${source} was not issued by an authority of ${caSource}, but by ${oneLine(own.issuer)}`;
-  // Each kvorum cert init and rotate makes one of the same name.
-  const isNamesake = others.some(({ subject }) => subject === own.issuer);
-  const advice = isNamesake ? ', another one of the same name: kvorum cert show tells them apart' : '';
-  throw new KvorumError('CONFIG', fact + advice);
+  return new KvorumError(
+    'CONFIG',
+    `${source} was not issued by an authority of ${caSource}, but by ${oneLine(top.issuer)}${cause}`,
+  );
 }

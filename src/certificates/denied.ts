@@ -1,31 +1,48 @@
-// The file of who is not trusted any more: a URI (`kvorum://shop/node/n1`) or the SHA-256 fingerprint of a
-// certificate or a key on each line. `#` begins a comment.
+// Parses the deny list. Each line has a URI (`kvorum://shop/node/n1`) or the SHA-256 fingerprint of a
+// certificate or a key, which may be that of a CA. `#` begins a comment.
 
 import { KvorumError } from '../base/errors.js';
-import type { NamedText } from './credentials.js';
 import { identityOfUri } from './identity.js';
+import type { NamedText } from './pem.js';
+
+export interface DenyList {
+  /** As `IdentityRules` takes them. */
+  readonly entries: Set<string>;
+  /** What is wrong with the first line that is not valid. */
+  readonly fault: string | undefined;
+}
+
+/** What precedes the digits in the output of `openssl x509 -fingerprint`, `openssl dgst` and similar tools. */
+const fingerprintLabel = /^sha2?-?256(?: fingerprint|\(.*\))?\s*[=:]/i;
 
 /**
- * The lines as `IdentityRules` takes them. Fingerprints may have capitals and colons, as OpenSSL writes them.
- * Throws `CONFIG` for a line that is neither, or of another cluster than `cluster`: who was meant by it would
- * still be trusted.
+ * The entries of the list. Throws `CONFIG` for a line that is not valid or names another cluster than
+ * `cluster`, because the certificate it was meant to deny would still be trusted.
  */
-export function deniedIn({ source, text }: NamedText, cluster?: string): Set<string> {
-  const denied = new Set<string>();
-  text.split(/\r?\n/).forEach((line, index) => {
-    const entry = line.replace(/#.*$/, '').trim();
-    const fingerprint = entry.replaceAll(':', '').toLowerCase();
-    if (entry === '') return;
-    if (/^[0-9a-f]{64}$/.test(fingerprint)) denied.add(fingerprint);
-    else if (identityOfUri(entry) !== undefined) {
-      const ofOther = cluster !== undefined && identityOfUri(entry)?.cluster !== cluster;
-      if (ofOther)
-        throw new KvorumError('CONFIG', `${source}: line ${index + 1} must be of the cluster ${cluster}`);
-      denied.add(entry);
-    } else {
-      const rule = 'a URI such as kvorum://shop/node/n1 or a SHA-256 fingerprint of 64 digits';
-      throw new KvorumError('CONFIG', `${source}: line ${index + 1} must be ${rule}`);
-    }
-  });
-  return denied;
+export function deniedIn(file: NamedText, cluster?: string): Set<string> {
+  const { entries, fault } = parseDenyList(file, cluster);
+  if (fault !== undefined) throw new KvorumError('CONFIG', fault);
+  return entries;
+}
+
+/** As `deniedIn`, but returns the valid entries even if other lines are not valid. */
+export function parseDenyList({ source, text }: NamedText, cluster?: string): DenyList {
+  const entries = new Set<string>();
+  let fault: string | undefined;
+  for (const [index, line] of text.split(/\r\n|[\r\n\u0085\u2028\u2029]/).entries()) {
+    const entry = line.replace(/#.*$/, '').trim().replace(/^URI:/, '');
+    if (entry === '') continue;
+    const digits = entry.replace(fingerprintLabel, '').replace(/[:\s]/g, '').toLowerCase();
+    const identity = identityOfUri(entry);
+    const where = `${source}: line ${index + 1}`;
+    if (/^[0-9a-f]{64}$/.test(digits)) entries.add(digits);
+    else if (/^(?:sha1fingerprint=)?[0-9a-f]{40}$/.test(digits)) {
+      fault ??= `${where} must be a SHA-256 fingerprint, not a SHA-1 fingerprint or a serial number: kvorum cert show prints it`;
+    } else if (identity === undefined) {
+      fault ??= `${where} must be a URI such as kvorum://shop/node/n1 or a SHA-256 fingerprint of 64 digits`;
+    } else if (cluster !== undefined && identity.cluster !== cluster) {
+      fault ??= `${where} must be of the cluster ${cluster}`;
+    } else entries.add(entry);
+  }
+  return { entries, fault };
 }

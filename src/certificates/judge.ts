@@ -5,8 +5,10 @@
 import { createHash, type KeyObject, type X509Certificate } from 'node:crypto';
 import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
+import { buildPeerChain, type Chain } from './chain.js';
+import { allowsPurpose } from './constraints.js';
 import { identityAt, identityOfUri, identityScheme, uriOf } from './identity.js';
-import { isSignedBy, oneLine, purposes, subjectNamesOf } from './x509.js';
+import { isSelfIssued, oneLine, subjectNamesOf } from './x509.js';
 
 export interface IdentityRules {
   /** The name of the cluster. */
@@ -24,26 +26,31 @@ const curves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521
 const describedCharactersMax = 120;
 
 /**
- * Whom the certificate speaks for. `leaf`: as a TLS socket gives it, with those that issued it. Throws
- * `IDENTITY`, or `DENIED` where the list of the denied has it, with subject, issuer, expiry and the rule that
- * failed.
+ * Whom the certificate speaks for. `chain` must include the trusted CAs wherever `rules` deny anything; the
+ * default has only what the peer presented. Throws `IDENTITY`, or `DENIED` where the deny list has the
+ * certificate or one of its CAs, with subject, issuer, expiry and the rule that failed.
  */
-export function judge(leaf: X509Certificate, rules: IdentityRules): Identity {
+export function judge(
+  leaf: X509Certificate,
+  rules: IdentityRules,
+  chain: Chain = buildPeerChain(leaf, []),
+): Identity {
   const refuse = (rule: string): KvorumError => refusalOf(leaf, rule);
   const deny = (what: string): KvorumError => refusalOf(leaf, `${what} is denied`, 'DENIED');
-  let length = 0;
-  for (let one: X509Certificate | undefined = leaf; one !== undefined; one = one.issuerCertificate) {
-    // The root need not have been sent, and counts all the same.
-    const isTooLong = ++length > chainLengthMax || (length === chainLengthMax && !one.checkIssued(one));
-    if (isTooLong) throw refuse(`its chain is longer than ${chainLengthMax}`);
+  // The root need not be known, and counts all the same.
+  const isComplete = chain.isTrusted || chain.path.some(isSelfIssued);
+  if (chain.path.length + (isComplete ? 0 : 1) > chainLengthMax) {
+    throw refuse(`its chain is longer than ${chainLengthMax}`);
+  }
+  for (const one of [leaf, ...chain.issuers]) {
+    const ofCa = one === leaf ? undefined : `its CA (${plain(one.subject)})`;
     const key = publicKeyOf(one);
     if (key === undefined) throw refuse('its key cannot be read');
-    const fault = weaknessOf(key);
-    if (fault !== undefined) throw refuse(fault);
-    if (rules.denied.has(fingerprintOf(one))) throw deny('its fingerprint');
-    // To write a key out takes OpenSSL longer than to check a signature.
-    if (rules.denied.size > 0 && rules.denied.has(keyFingerprintOf(key))) throw deny('its key');
-    if (one.issuerCertificate === one) break;
+    const fault = one !== leaf && isUnsentRoot(one, chain) ? undefined : weaknessOf(key);
+    if (fault !== undefined) throw refuse(ofCa === undefined ? fault : `${ofCa} is not accepted: ${fault}`);
+    if (rules.denied.size === 0) continue;
+    if (rules.denied.has(fingerprintOf(one))) throw deny(ofCa ?? 'its fingerprint');
+    if (rules.denied.has(keyFingerprintOf(key))) throw deny(ofCa ? `the key of ${ofCa}` : 'its key');
   }
   if (leaf.ca) throw refuse('it is that of an authority');
   const identity = identityIn(leaf, rules);
@@ -51,24 +58,21 @@ export function judge(leaf: X509Certificate, rules: IdentityRules): Identity {
     throw refuse(`it is of the cluster ${identity.cluster}, and this is ${rules.cluster}`);
   }
   if (rules.denied.has(uriOf(identity))) throw deny(uriOf(identity));
-  const isServer = leaf.keyUsage === undefined || leaf.keyUsage.includes(purposes.server);
-  if (identity.kind === 'user' && isServer) throw refuse('it is a user’s, and could pass for a server');
+  if (identity.kind === 'user' && allowsPurpose(leaf, 'server')) {
+    throw refuse(
+      'it is a user’s, and could pass for a server: its extended key usage must be clientAuth without serverAuth',
+    );
+  }
   return identity;
 }
 
-/** Whether one of the authorities stands at the end of the chain. */
-export function isIssuedBy(leaf: X509Certificate, authorities: readonly X509Certificate[]): boolean {
-  let at = leaf;
-  for (let length = 0; length < chainLengthMax; length++) {
-    if (authorities.some((one) => isSignedBy(at, one))) return true;
-    const next = at.issuerCertificate;
-    if (next === undefined || next === at || !next.ca || !at.verify(next.publicKey)) return false;
-    at = next;
-  }
-  return false;
+/** The key type of a root in the CA file is the operator's choice. */
+function isUnsentRoot(authority: X509Certificate, { presented }: Chain): boolean {
+  return isSelfIssued(authority) && !presented.some((one) => one.fingerprint256 === authority.fingerprint256);
 }
 
 const untrusted = 'its authority is not trusted here';
+const incomplete = `${untrusted}, or an intermediate CA is missing from its chain`;
 /** By the codes of OpenSSL, for what it finds wrong with a chain. */
 const chainFaults: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'it has expired, or its authority has',
@@ -77,8 +81,10 @@ const chainFaults: Readonly<Record<string, string>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
   SELF_SIGNED_CERT_IN_CHAIN: untrusted,
   UNABLE_TO_GET_ISSUER_CERT: untrusted,
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrusted,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrusted,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: incomplete,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: incomplete,
+  CERT_SIGNATURE_FAILURE: `${untrusted}: the trusted CA of that name has another key`,
+  UNSPECIFIED: 'OpenSSL rejects its chain, for example for a name constraint: openssl verify gives the cause',
 };
 
 /** The rule that failed, to follow a certificate in `refusalOf`. */

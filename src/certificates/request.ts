@@ -15,7 +15,7 @@
 
 import { createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
-import type { NamedText } from './credentials.js';
+import type { NamedText } from './pem.js';
 import { hostOf, hostsMax } from './hosts.js';
 import { identityOfUri, uriOf } from './identity.js';
 import type { Subject } from './issue.js';

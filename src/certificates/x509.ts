@@ -1,8 +1,8 @@
 // Certificates (RFC 5280) as bytes: the fields that node:crypto does not tell, or tells as text in which a
 // name could pass for another one.
 
-import { X509Certificate } from 'node:crypto';
-import { elementsOf, objectId, type Element } from './der.js';
+import type { X509Certificate } from 'node:crypto';
+import { elementsOf, objectId, tags, type Element } from './der.js';
 import { addressOf } from './hosts.js';
 
 export const extensionIds = {
@@ -54,17 +54,28 @@ export function subjectBytesOf(certificate: X509Certificate): Uint8Array {
   return fields[at]?.bytes ?? new Uint8Array();
 }
 
-/** The content of an extension. */
-export function extensionOf(certificate: X509Certificate, id: string): Uint8Array | undefined {
-  const wanted = Buffer.from(objectId(id));
+export interface Extension {
+  /** Its object identifier in DER. */
+  readonly id: Uint8Array;
+  readonly isCritical: boolean;
+  readonly value: Uint8Array | undefined;
+}
+
+export function extensionsOf(certificate: X509Certificate): Extension[] {
   const list = fieldsOf(certificate).find(({ tag }) => tag === fieldTags.extensions);
   const extensions =
     list === undefined ? [] : elementsOf(elementsOf(list.content)[0]?.content ?? list.content);
-  for (const { content } of extensions) {
+  return extensions.map(({ content }) => {
     const [name, ...rest] = elementsOf(content);
-    if (name !== undefined && wanted.equals(name.bytes)) return rest.at(-1)?.content;
-  }
-  return undefined;
+    const isCritical = rest.some((one) => one.tag === tags.boolean && one.content[0] !== 0);
+    return { id: name?.bytes ?? new Uint8Array(), isCritical, value: rest.at(-1)?.content };
+  });
+}
+
+/** The content of an extension. */
+export function extensionOf(certificate: X509Certificate, id: string): Uint8Array | undefined {
+  const wanted = Buffer.from(objectId(id));
+  return extensionsOf(certificate).find((one) => wanted.equals(one.id))?.value;
 }
 
 function fieldsOf({ raw }: X509Certificate): Element[] {
@@ -77,10 +88,20 @@ export function isSignedBy(certificate: X509Certificate, authority: X509Certific
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 
-/** The certificates of a PEM text, in its order. Throws what node:crypto says of one that it cannot read. */
-export function certificatesIn(pem: string): X509Certificate[] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
-  return blocks.map((block) => new X509Certificate(block));
+/** Whether the certificate names itself as its issuer, as a root does. */
+export function isSelfIssued(certificate: X509Certificate): boolean {
+  // `checkIssued` also demands the right to sign, which a self-signed leaf may not have.
+  return certificate.ca ? certificate.checkIssued(certificate) : certificate.subject === certificate.issuer;
+}
+
+/** Whether it may sign certificates. OpenSSL also accepts a version 1 root, which has no extensions. */
+export function isAuthority(certificate: X509Certificate): boolean {
+  return certificate.ca || (isSelfIssued(certificate) && fieldsOf(certificate)[0]?.tag !== fieldTags.version);
+}
+
+/** Milliseconds since 1970. */
+export function expiryMsOf({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
 }
 
 /**

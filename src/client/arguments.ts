@@ -4,6 +4,7 @@
 
 import { copyBytes, prefixEnd, toByteString, toBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
+import { decodeText } from '../certificates/pem.js';
 import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import { fieldLimits, timeoutMsMax, wireLimits } from '../wire/limits.js';
@@ -457,8 +458,7 @@ export function tlsOf(value: unknown): GivenTls {
 /** A string is PEM or a path; bytes are always PEM. */
 function pemOf(value: unknown, option: string): GivenPem | undefined {
   if (value === undefined) return undefined;
-  const text =
-    typeof value === 'string' ? value : new TextDecoder().decode(copyBytes(bytesOf(value, option)));
+  const text = typeof value === 'string' ? value : decodeText(copyBytes(bytesOf(value, option)));
   if (text === '') throw invalid(`${option} must not be empty`);
   return { option, text, isPath: typeof value === 'string' && !text.includes('-----BEGIN') };
 }

@@ -4,6 +4,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
+import { startupEarlyMs } from '../certificates/credentials.js';
 import {
   isAborted,
   listenTo,
@@ -111,8 +112,8 @@ async function credentialsOf(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<CredentialSource> {
-  const read = async (): Promise<TlsCredentials> => {
-    if (typeof tls !== 'function') return readCredentials(check.tlsOf(tls === undefined ? {} : tls));
+  const read = async (earlyMs = 0): Promise<TlsCredentials> => {
+    if (typeof tls !== 'function') return readCredentials(check.tlsOf(tls === undefined ? {} : tls), earlyMs);
     let given: unknown;
     try {
       given = await tls();
@@ -120,9 +121,9 @@ async function credentialsOf(
       const reason = cause instanceof Error ? cause.message : 'what it threw is no error';
       throw new KvorumError('CONFIG', `tls: the function failed: ${reason}`, { cause });
     }
-    return readCredentials(check.tlsOf(given));
+    return readCredentials(check.tlsOf(given), earlyMs);
   };
-  const credentials = await inTime(read(), timeoutMs, signal);
+  const credentials = await inTime(read(startupEarlyMs), timeoutMs, signal);
   return new CredentialSource(credentials, typeof tls === 'function' ? read : undefined);
 }
 

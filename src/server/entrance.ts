@@ -3,6 +3,7 @@
 // the log, the status and the metrics repeat that then.
 
 import type { Report } from '../base/env.js';
+import { startupEarlyMs } from '../certificates/credentials.js';
 import type { HttpRoutes } from '../transport/http.js';
 import { HealthListener } from '../transport/health.js';
 import { defaultTransportLimits, type TransportLimits } from '../transport/limits.js';
@@ -70,7 +71,7 @@ export class Entrance {
       timers: systemTimers,
       report,
       load: () => readTlsPolicy(options, tls),
-      loadDenied: () => loadDenied(tls),
+      loadDenied: () => loadDenied(tls, options.nodeId),
       version: () => versionOf(tls, options.nodeId),
       use: (renewed: TlsPolicy) => this.network.renew(renewed),
     };
@@ -117,9 +118,9 @@ export function loadTls(options: EntranceOptions): LoadedTls | undefined {
   checkExposure(listen, tls !== undefined, isInsecure);
   if (tls === undefined) return undefined;
   const version = versionOf(tls, nodeId);
-  return { policy: readTlsPolicy(options, tls), version };
+  return { policy: readTlsPolicy(options, tls, startupEarlyMs), version };
 }
 
-function readTlsPolicy({ nodeId, passphrase }: EntranceOptions, tls: TlsConfig): TlsPolicy {
-  return loadTlsPolicy(tls, nodeId, systemClock.wallMs(), passphrase);
+function readTlsPolicy({ nodeId, passphrase }: EntranceOptions, tls: TlsConfig, earlyMs = 0): TlsPolicy {
+  return loadTlsPolicy(tls, nodeId, systemClock.wallMs(), passphrase, earlyMs);
 }

@@ -72,7 +72,13 @@ type FileEvent =
   | { readonly kind: 'certificatesRead'; readonly daysLeft: number }
   /** It changed nothing. */
   | { readonly kind: 'certificatesRefused'; readonly error: string }
-  | { readonly kind: 'certificateEnds'; readonly daysLeft: number }
+  /** With `authority` (its subject) and `fingerprint`, a CA certificate expires; without, the node's own. */
+  | {
+      readonly kind: 'certificateEnds';
+      readonly daysLeft: number;
+      readonly authority?: string;
+      readonly fingerprint?: string;
+    }
   /** Whoever reaches the address is heard. */
   | { readonly kind: 'listensInTheOpen'; readonly listen: string }
   /** Clients must show certificates now, or from the next start on: what nobody owns goes. */

@@ -7,9 +7,10 @@ import { constants, type X509Certificate } from 'node:crypto';
 import type { ServerOptions } from 'node:https';
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import type { Identity, NodeId } from '../base/env.js';
+import { buildPeerChain, type Chain } from '../certificates/chain.js';
 import type { Credentials } from '../certificates/credentials.js';
 import { isNameOf, uriOf } from '../certificates/identity.js';
-import { chainFaultOf, isIssuedBy, judge, refusalOf, type IdentityRules } from '../certificates/judge.js';
+import { chainFaultOf, judge, refusalOf, type IdentityRules } from '../certificates/judge.js';
 import type { PlaceKind } from './doors.js';
 
 /** What a node shows others in handshakes, and whom it takes: replaced as a whole. */
@@ -107,7 +108,7 @@ export class Security {
     const leaf = this.certificateOf(socket);
     if (leaf === undefined) throw refusalOf(leaf, `node ${peerId} must show one`);
     if (socket.isSessionReused()) throw refusalOf(leaf, 'sessions are not resumed');
-    const identity = judge(leaf, this.policy.rules);
+    const identity = judge(leaf, this.policy.rules, this.validChainOf(leaf));
     checkMember(socket, leaf, identity);
     if (isNameOf(identity.name, peerId)) return identity;
     throw refusalOf(leaf, `it is that of ${uriOf(identity)}, and node ${peerId} is dialed`);
@@ -118,13 +119,13 @@ export class Security {
    * handshakes only: nobody is cut off for a date.
    */
   isStillTrusted(socket: TLSSocket): boolean {
-    const { credentials, rules, clients } = this.policy;
+    const { rules, clients } = this.policy;
     const leaf = this.certificateOf(socket);
     if (leaf === undefined) return clients === 'none';
-    if (!isIssuedBy(leaf, credentials.authorities)) return false;
     try {
-      judge(leaf, rules);
-      return true;
+      const chain = this.chainOf(leaf);
+      judge(leaf, rules, chain);
+      return chain.isTrusted;
     } catch {
       return false;
     }
@@ -139,9 +140,21 @@ export class Security {
 
   private judged(socket: TLSSocket, leaf: X509Certificate): Identity {
     if (!socket.authorized) throw refusalOf(leaf, wordsOf(socket));
+    return judge(leaf, this.policy.rules, this.validChainOf(leaf));
+  }
+
+  /** Throws `IDENTITY` unless the chain ends at a CA that is trusted and valid at this moment. */
+  private validChainOf(leaf: X509Certificate): Chain {
+    const chain = this.chainOf(leaf);
     // Its handshake may have begun when others were trusted.
-    if (!isIssuedBy(leaf, this.policy.credentials.authorities)) throw refusalOf(leaf, notTrusted);
-    return judge(leaf, this.policy.rules);
+    if (!chain.isTrusted) throw refusalOf(leaf, notTrusted);
+    if (this.policy.credentials.hasValidAnchor(chain, Date.now())) return chain;
+    throw refusalOf(leaf, 'the trusted CA above it has expired or is not valid yet');
+  }
+
+  /** Includes the CAs of the CA file: a peer must not escape the deny list by leaving one out. */
+  private chainOf(leaf: X509Certificate): Chain {
+    return buildPeerChain(leaf, this.policy.credentials.authorities);
   }
 }
 

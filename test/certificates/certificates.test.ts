@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
+import { buildChain } from '../../src/certificates/chain.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { bitString, elementsOf, objectId, sequence } from '../../src/certificates/der.js';
 import type { Identity } from '../../src/base/env.js';
@@ -13,13 +14,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { identityOfUri, isName, isNameOf, uriOf } from '../../src/certificates/identity.js';
 import { issue, makeAuthority, makeKey, type Authority } from '../../src/certificates/issue.js';
-import {
-  fingerprintOf,
-  isIssuedBy,
-  judge,
-  keyFingerprintOf,
-  type IdentityRules,
-} from '../../src/certificates/judge.js';
+import { fingerprintOf, judge, keyFingerprintOf, type IdentityRules } from '../../src/certificates/judge.js';
 import { subjectNamesOf } from '../../src/certificates/x509.js';
 import { authorityOf, early, expired, validity } from './helpers.js';
 
@@ -298,7 +293,9 @@ test('certificates with changed bytes are those of no authority, and are refused
       // Its signature is no more that of the authority: the names may be others, as long as they are some.
       expect(isName(name)).toBe(true);
       expect(['node', 'user']).toContain(kind);
-      expect(isIssuedBy(changed, [authority.certificate])).toBe(changed.raw.equals(certificate.raw));
+      expect(buildChain(changed, [], [authority.certificate]).isTrusted).toBe(
+        changed.raw.equals(certificate.raw),
+      );
       verdicts.named++;
     } catch (error) {
       if (!KvorumError.is(error, 'IDENTITY')) throw error;

@@ -118,7 +118,7 @@ describe('an authority', () => {
   test('is made in a folder that only its owner enters', async () => {
     const { out } = await cert('init', 'shop');
     expect(out).toContain('certs/ca.crt: the authority of shop');
-    expect(readdirSync('certs')).toEqual(['ca.crt', 'ca.key']);
+    expect(readdirSync('certs')).toEqual(['.gitignore', 'ca.crt', 'ca.key']);
     if (process.platform !== 'win32') {
       expect([modeOf('certs'), modeOf('certs/ca.key')]).toEqual(['700', '600']);
     }
@@ -249,7 +249,7 @@ describe('where the authority is elsewhere', () => {
   test('a key stays where it is made, and its request is signed', async () => {
     const { out } = await cert('node', 'n1', '--host', 'db1', ...far);
     expect(out).toContain('\n  kvorum cert sign node-n1.request\n');
-    expect(readdirSync('far/certs')).toEqual(['ca.crt', 'node-n1.key', 'node-n1.request']);
+    expect(readdirSync('far/certs')).toEqual(['.gitignore', 'ca.crt', 'node-n1.key', 'node-n1.request']);
     expect(readFileSync('far/certs/node-n1.request', 'utf8')).not.toContain('PRIVATE');
     copyFileSync('far/certs/node-n1.request', 'node-n1.request');
     const [signed] = await certJson('sign', 'node-n1.request');

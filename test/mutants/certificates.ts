@@ -58,8 +58,8 @@ export const certificateMutants: readonly Mutant[] = [
     edits: [
       {
         file: security,
-        find: 'return judge(leaf, this.policy.rules);',
-        replace: 'return judge(leaf, { ...this.policy.rules, denied: new Set() });',
+        find: 'return judge(leaf, this.policy.rules, ',
+        replace: 'return judge(leaf, { ...this.policy.rules, denied: new Set() }, ',
       },
     ],
   },
@@ -88,7 +88,7 @@ export const certificateMutants: readonly Mutant[] = [
     edits: [
       {
         file: security,
-        find: 'if (!isIssuedBy(leaf, this.policy.credentials.authorities))',
+        find: 'if (!chain.isTrusted)',
         replace: 'if (false)',
       },
     ],
@@ -139,15 +139,13 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS18',
     name: 'who is denied stays connected',
     test: ofNodes('gets no further answer: a name that is denied'),
-    edits: [{ file: security, find: 'judge(leaf, rules);', replace: '' }],
+    edits: [{ file: security, find: 'judge(leaf, rules, chain);', replace: '' }],
   },
   {
     id: 'TLS19',
     name: 'who has lost his authority stays connected',
     test: ofNodes('gets no further answer: an authority that is gone'),
-    edits: [
-      { file: security, find: 'if (!isIssuedBy(leaf, credentials.authorities))', replace: 'if (false)' },
-    ],
+    edits: [{ file: security, find: 'return chain.isTrusted;', replace: 'return true;' }],
   },
   {
     id: 'TLS20',
@@ -184,7 +182,11 @@ export const certificateMutants: readonly Mutant[] = [
     name: 'a client without a certificate believes a user',
     test: ofClients('refuses a user called localhost'),
     edits: [
-      { file: client, find: 'cluster !== undefined || uri !== undefined', replace: 'cluster !== undefined' },
+      {
+        file: client,
+        find: 'if (uri !== undefined)',
+        replace: 'if (uri !== undefined && cluster !== undefined)',
+      },
     ],
   },
   {

@@ -6,6 +6,7 @@ import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { formatLevelMutants } from './format-levels.js';
 import { historyMutants } from './histories.js';
+import { intermediateMutants } from './intermediates.js';
 import { leaseMutants } from './leases.js';
 import { memberMutants } from './members.js';
 import { memoryMutants } from './memory.js';
@@ -40,6 +41,7 @@ export const mutants: readonly Mutant[] = [
   ...formatLevelMutants,
   ...strangerMutants,
   ...certificateMutants,
+  ...intermediateMutants,
   ...historyMutants,
   ...memberMutants,
   ...restoreMutants,

@@ -20,6 +20,7 @@ import { OwnCertificates } from '../../src/server/operate/own-certificates.js';
 import { systemClock } from '../../src/server/platform.js';
 import type { TlsPolicy } from '../../src/transport/security.js';
 import { authorityOf, issued } from '../certificates/helpers.js';
+import { makeCa } from '../certificates/pki.js';
 
 const dayMs = 86_400_000;
 const folders: string[] = [];
@@ -46,9 +47,13 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   folders.push(folder);
   const certs = join(folder, 'certs');
   mkdirSync(certs);
-  const { ca, cert, key } = issued(authorityOf(), 'node/n1', {
-    during: { fromMs: 0, toMs: Date.now() + 100 * dayMs },
-  });
+  const { ca, cert, key } = issued(
+    makeCa('root', { during: { fromMs: 0, toMs: Date.now() + 999 * dayMs } }),
+    'node/n1',
+    {
+      during: { fromMs: 0, toMs: Date.now() + 100 * dayMs },
+    },
+  );
   for (const [name, text] of Object.entries({ 'ca.crt': ca, 'node-n1.crt': cert, 'node-n1.key': key })) {
     writeFileSync(join(certs, name), text);
   }
@@ -64,7 +69,7 @@ function watched(meanwhile = (_certs: string): void => undefined): {
     timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
     report: ({ kind }: NodeEvent) => void told.push(kind),
     load,
-    loadDenied: () => loadDenied(tls),
+    loadDenied: () => loadDenied(tls, 'n1'),
     version: () => versionOf(tls, 'n1'),
     use: (policy: TlsPolicy) => {
       used++;

@@ -2,7 +2,7 @@
 
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readCertificates } from '../../certificates/credentials.js';
+import { readCertificates } from '../../certificates/pem.js';
 import { deniedIn } from '../../certificates/denied.js';
 import { commonFiles } from '../../certificates/folder.js';
 import { isName, nameRule, uriOf } from '../../certificates/identity.js';
@@ -17,8 +17,7 @@ import {
 } from '../../certificates/issue.js';
 import { fingerprintOf, keyFingerprintOf, weaknessOf } from '../../certificates/judge.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { makeFolder } from '../terminal/folders.js';
-import { commandFor, createFile, readKeyFile, readText } from './files.js';
+import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText } from './files.js';
 
 const dayMs = 86_400_000;
 
@@ -59,7 +58,7 @@ export function initAuthority(folder: string, cluster: string, days: number, now
     const advice = `${commandFor('rotate', folder)} replaces it, and --folder makes another one elsewhere`;
     throw new UsageError(`${authorities} is there already: ${advice}`);
   }
-  makeFolder('--folder', folder);
+  prepareKeyDirectory(folder);
   if (!existsSync(authorityKey)) createFile(authorityKey, pemOf(makeKey()), 'secret');
   const pem = makeAuthority(cluster, readKeyFile(authorityKey), validFor(days, nowMs));
   createFile(authorities, pem, 'open');

@@ -16,9 +16,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { readKey, type NamedText } from '../../certificates/credentials.js';
+import { decodeText, readKey, type NamedText } from '../../certificates/pem.js';
 import { defaultFolder } from '../../certificates/folder.js';
 import { UsageError } from '../terminal/exit-codes.js';
+import { makeFolder } from '../terminal/folders.js';
+import { ignoreInGit } from '../terminal/git-ignore.js';
 
 /** As a command is called again that was called with `--folder`. */
 export function commandFor(words: string, folder: string): string {
@@ -27,13 +29,20 @@ export function commandFor(words: string, folder: string): string {
   return `kvorum cert ${words} --folder ${quoted}`;
 }
 
+/** Creates the directory if it is missing, and keeps the keys that will be written to it out of Git. */
+export function prepareKeyDirectory(directory: string): void {
+  makeFolder('--folder', directory);
+  // The second pattern is for what a crash leaves of `writeBeside`.
+  ignoreInGit(directory, ['*.key', '*.key.*.tmp']);
+}
+
 /** More than all authorities that a system trusts take. */
 const fileBytesMax = 1_048_576;
 
 export function readText(path: string): NamedText {
   return attempt(`read ${path}`, () => {
     const { size } = statSync(path);
-    if (size <= fileBytesMax) return { source: path, text: readFileSync(path, 'utf8') };
+    if (size <= fileBytesMax) return { source: path, text: decodeText(readFileSync(path)) };
     throw new UsageError(`${path} has ${size} bytes, and no file for certificates more than ${fileBytesMax}`);
   });
 }

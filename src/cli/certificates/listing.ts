@@ -5,10 +5,11 @@ import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { connect } from 'node:tls';
 import { KvorumError } from '../../client/index.js';
-import { readCertificates } from '../../certificates/credentials.js';
+import { buildChain, buildPeerChain, type Chain } from '../../certificates/chain.js';
+import { readCertificates } from '../../certificates/pem.js';
 import { identityOfUri } from '../../certificates/identity.js';
 import { fingerprintOf, keyFingerprintOf } from '../../certificates/judge.js';
-import { isSignedBy, oneLine, subjectNamesOf } from '../../certificates/x509.js';
+import { oneLine, subjectNamesOf } from '../../certificates/x509.js';
 import { addressFault, splitAddress } from '../../server/config/address.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { daysLeft, trustedIn } from './authority.js';
@@ -23,8 +24,8 @@ export interface CertificateReport {
   readonly subject: string;
   readonly issuer: string;
   /**
-   * SHA-256 of the authority that has signed it, among those of its folder: while one is replaced the old and
-   * the new one have the same name. `null`: none of them has.
+   * SHA-256 of the CA that has signed it: while one is replaced the old and the new one have the same name.
+   * `null`: its chain leads to no CA that its directory trusts.
    */
   readonly signedBy: string | null;
   readonly isAuthority: boolean;
@@ -44,7 +45,8 @@ export function certificatesAt(path: string, nowMs: number): CertificateReport[]
   const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
   if (!isFolder) {
     const authorities = trustedIn(dirname(path));
-    return readCertificates(readText(path)).map((one) => reportOf(path, one, authorities, nowMs));
+    const all = readCertificates(readText(path));
+    return all.map((one) => reportOf(path, buildChain(one, all, authorities), nowMs));
   }
   const files = filesIn(path).filter((name) => name.endsWith('.crt'));
   if (files.length === 0) throw new UsageError(`${path} has no certificate (*.crt)`);
@@ -85,16 +87,15 @@ export async function certificateShownAt(
     socket.once('timeout', () => fail('no answer in time'));
     socket.on('error', ({ message }) => fail(message));
   });
-  return reportOf(address, certificate, trustedIn(folder), nowMs);
+  return reportOf(address, buildPeerChain(certificate, trustedIn(folder)), nowMs);
 }
 
 function reportOf(
   file: string,
-  certificate: X509Certificate,
-  authorities: readonly X509Certificate[],
+  { leaf: certificate, path, isTrusted }: Chain,
   nowMs: number,
 ): CertificateReport {
-  const signer = authorities.find((one) => isSignedBy(certificate, one));
+  const signer = isTrusted ? path[1] : undefined;
   const { uris, hosts, addresses } = subjectNamesOf(certificate);
   return {
     file,

@@ -4,17 +4,16 @@
 import { createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { readCertificates } from '../../certificates/credentials.js';
+import { readCertificates } from '../../certificates/pem.js';
 import { commonFiles, ownFiles, type OwnFiles } from '../../certificates/folder.js';
 import { hostOf, hostRule, hostsMax } from '../../certificates/hosts.js';
 import { isName, nameRule, uriOf } from '../../certificates/identity.js';
 import { clusterOf, makeKey, type Subject } from '../../certificates/issue.js';
 import { readRequest, requestOf } from '../../certificates/request.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { makeFolder } from '../terminal/folders.js';
 import { hasAuthority, pemOf, Signer, trustedIn, validFor } from './authority.js';
 import type { ClusterFile } from './cluster-file.js';
-import { commandFor, createFile, readKeyFile, readText, replaceFile } from './files.js';
+import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText, replaceFile } from './files.js';
 
 export interface Wanted {
   readonly kind: 'node' | 'user';
@@ -60,7 +59,7 @@ export function makeCertificates(folder: string, wanted: Wanted, nowMs: number):
     if (refusal !== undefined) throw new UsageError(refusal);
     return { files, hasKey, key, subject };
   });
-  makeFolder('--folder', folder);
+  prepareKeyDirectory(folder);
   return plans.map(({ files, hasKey, key, subject }) => {
     if (!hasKey) createFile(files.key, pemOf(key), 'secret');
     const file = signer === undefined ? files.request : files.certificate;
@@ -85,7 +84,8 @@ export function signRequests(folder: string, paths: readonly string[], days: num
       const advice = `if that is what you want to sign, call it ${basename(files.request)}`;
       throw new UsageError(`${path} asks for ${uriOf(subject.identity)}: ${advice}`);
     }
-    const [earlier] = existsSync(files.certificate) ? readCertificates(readText(files.certificate)) : [];
+    const existing = existsSync(files.certificate) ? readCertificates(readText(files.certificate)) : [];
+    const earlier = existing.find(({ ca }) => !ca) ?? existing[0];
     if (earlier !== undefined && !earlier.publicKey.equals(subject.publicKey)) {
       const fact = `${files.certificate} is there already, for another key than that of ${path}`;
       throw new UsageError(`${fact}: remove it if that key is not used any more`);

@@ -4,7 +4,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { readCertificates } from '../../certificates/credentials.js';
+import { readCertificates } from '../../certificates/pem.js';
 import { ownFiles } from '../../certificates/folder.js';
 import { identityOfUri } from '../../certificates/identity.js';
 import type { Subject } from '../../certificates/issue.js';
@@ -86,6 +86,7 @@ export function leavesIn(folder: string): Leaf[] {
     if (name === undefined) return [];
     const file = join(folder, fileName);
     return readCertificates(readText(file))
+      .sort((a, b) => Number(a.ca) - Number(b.ca))
       .slice(0, 1)
       .map((certificate) => ({ name, file, certificate, subject: subjectOf(folder, file, certificate) }));
   });

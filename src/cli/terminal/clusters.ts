@@ -9,7 +9,8 @@ import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parseJsonStrictly } from '../../base/json.js';
 import { decodeFileText } from '../../base/text.js';
 import { identityOfUri } from '../../certificates/identity.js';
-import { certificatesIn, subjectNamesOf } from '../../certificates/x509.js';
+import { decodeText, readCertificates } from '../../certificates/pem.js';
+import { subjectNamesOf } from '../../certificates/x509.js';
 import { parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
 
@@ -145,7 +146,9 @@ function checkUser({ user, cert }: NamedCluster, refuse: Refuse): void {
   if (cert === undefined) return refuse('user', 'needs cert, which proves it');
   let found: string[];
   try {
-    const [own] = certificatesIn(readFileSync(cert, 'utf8'));
+    const own = readCertificates({ source: cert, text: decodeText(readFileSync(cert)) }).find(
+      ({ ca }) => !ca,
+    );
     const uris = own === undefined ? [] : subjectNamesOf(own).uris;
     found = uris.flatMap((uri) => identityOfUri(uri) ?? []).map(({ kind, name }) => `${kind} ${name}`);
   } catch (error) {

@@ -5,8 +5,9 @@
 import { createReadStream } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
-import { Credentials, type NamedText } from '../../certificates/credentials.js';
+import { Credentials } from '../../certificates/credentials.js';
 import { identityOfUri, uriOf } from '../../certificates/identity.js';
+import { decodeText, type NamedText } from '../../certificates/pem.js';
 import { subjectNamesOf } from '../../certificates/x509.js';
 import { platform } from './platform.js';
 
@@ -41,8 +42,11 @@ const fileBytesMax = 1_048_576;
 const anonymous = 'anonymous';
 const minVersion = 'TLSv1.2';
 
-/** Throws `CONFIG`, naming the option or the file, and what is wrong with it. */
-export async function readCredentials(given: GivenTls): Promise<TlsCredentials> {
+/**
+ * `earlyMs`: accepts certificates that become valid within this time. Throws `CONFIG`, naming the option or
+ * the file, and what is wrong with it.
+ */
+export async function readCredentials(given: GivenTls, earlyMs = 0): Promise<TlsCredentials> {
   const { passphrase, servername } = given;
   const [ca, certificate, key] = await Promise.all([given.ca, given.cert, given.key].map(textOf));
   if (ca === undefined) {
@@ -61,12 +65,15 @@ export async function readCredentials(given: GivenTls): Promise<TlsCredentials> 
       servername,
     };
   }
-  const credentials = new Credentials({ ca, certificate, key, passphrase }, platform.wallMs());
+  const credentials = new Credentials({ ca, certificate, key, passphrase }, platform.wallMs(), earlyMs);
+  if (certificate !== undefined) credentials.checkUsableAs(['client'], certificate.source);
   const uris = credentials.certificate === undefined ? [] : subjectNamesOf(credentials.certificate).uris;
   const [identity] = uris.flatMap((uri) => identityOfUri(uri) ?? []);
   const principal = certificate === undefined ? anonymous : identity && uriOf(identity);
   try {
-    const context = createSecureContext({ ...credentials.forTls(), minVersion });
+    // Bun ignores the trust settings by which `forTls` marks an intermediate CA as a trust anchor.
+    const partial = credentials.hasIntermediateAnchor ? { allowPartialTrustChain: true } : {};
+    const context = createSecureContext({ ...credentials.forTls(), ...partial, minVersion });
     return { context, cluster: identity?.cluster, principal, servername };
   } catch (cause) {
     const { source } = certificate ?? ca;
@@ -84,7 +91,7 @@ async function textOf(given: GivenPem | undefined): Promise<NamedText | undefine
     // A stream, since it may be a pipe; `end` is the last byte that is read.
     for await (const part of createReadStream(text, { end: fileBytesMax })) parts.push(part as Buffer);
     const bytes = Buffer.concat(parts);
-    if (bytes.length <= fileBytesMax) return { source: text, text: bytes.toString() };
+    if (bytes.length <= fileBytesMax) return { source: text, text: decodeText(bytes) };
   } catch (error) {
     // Its message has the path in it, which may be none.
     const { code } = error as NodeJS.ErrnoException;

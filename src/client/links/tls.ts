@@ -28,10 +28,16 @@ export class TlsDial {
   /** From here on it is the handshake that fails, or the node that refuses. */
   #isConnected = false;
   #isOver = false;
+  #endsAtNode = false;
 
   constructor(source: CredentialSource, holdsProcess: boolean) {
     this.#source = source;
     this.#holdsProcess = holdsProcess;
+  }
+
+  /** Whether the verified certificate is a node's own, and not possibly that of a TLS-terminating proxy. */
+  get endsAtNode(): boolean {
+    return this.#endsAtNode;
   }
 
   /**
@@ -60,12 +66,14 @@ export class TlsDial {
     this.#used = credentials;
     const expected = credentials.servername ?? host;
     let shown: X509Certificate | undefined;
+    // Node gives the leaf only once: each later call returns the next certificate of the chain.
+    const certificate = (): X509Certificate | undefined => (shown ??= socket.getPeerX509Certificate());
     const settle: Taker = (error, socket) => {
       if (this.#isOver) return;
       this.#isOver = true;
       take(error, socket);
     };
-    const socket = connect({
+    const socket: TLSSocket = connect({
       host,
       port: Number(port),
       secureContext: credentials.context,
@@ -73,16 +81,18 @@ export class TlsDial {
       servername: isAddress(expected) ? '' : expected,
       ALPNProtocols: ['http/1.1'],
       rejectUnauthorized: true,
-      checkServerIdentity: () => strangerError(shown, credentials.cluster, expected),
+      checkServerIdentity: () => strangerError(certificate(), credentials.cluster, expected),
     });
     this.#socket = socket;
     if (!this.#holdsProcess) socket.unref();
     socket.once('connect', () => (this.#isConnected = true));
-    // Before node:tls judges it, and ends a socket that then has none any more. And once: whoever asks again
-    // is given the next one of the chain.
-    socket.prependListener('secure', () => (shown = socket.getPeerX509Certificate()));
+    // Node emits this before it verifies the chain and destroys a rejected socket. Bun emits it after.
+    socket.prependListener('secure', certificate);
     socket.once('secureConnect', () => {
-      if (!socket.isSessionReused()) return settle(null, socket);
+      if (!socket.isSessionReused()) {
+        this.#endsAtNode = shown !== undefined && identityUriOf(shown) !== undefined;
+        return settle(null, socket);
+      }
       socket.destroy(
         new KvorumError('IDENTITY', 'the node has taken up an earlier session, and proved nothing'),
       );
@@ -95,6 +105,10 @@ function isAddress(host: string): boolean {
   return /^[\d.]+$|:/.test(host);
 }
 
+function identityUriOf(certificate: X509Certificate): string | undefined {
+  return subjectNamesOf(certificate).uris.find((uri) => uri.toLowerCase().startsWith(identityScheme));
+}
+
 /** Why the node that shows this certificate is not to be believed, though it comes from an authority. */
 function strangerError(
   shown: X509Certificate | undefined,
@@ -103,16 +117,16 @@ function strangerError(
 ): Error | undefined {
   if (shown === undefined) return refusalOf(shown, 'a node must show one');
   try {
-    const uri = subjectNamesOf(shown).uris.find((one) => one.toLowerCase().startsWith(identityScheme));
-    if (cluster !== undefined || uri !== undefined) {
+    const uri = identityUriOf(shown);
+    if (uri !== undefined) {
       // Without a cluster of its own a client believes one of any, as long as it is for the host.
-      const wanted = cluster ?? identityOfUri(uri ?? '')?.cluster ?? '';
+      const wanted = cluster ?? identityOfUri(uri)?.cluster ?? '';
       const { kind } = judge(shown, { cluster: wanted, names: new Map(), denied: new Set() });
       if (kind !== 'node') return refusalOf(shown, 'it is a user’s, and no node’s');
     }
-    if (cluster !== undefined || checkServerIdentity(host, shown.toLegacyObject()) === undefined) {
-      return undefined;
-    }
+    // A node without a URI is named by `tls.names` of the cluster file, which clients do not have.
+    const isOfOwnCluster = cluster !== undefined && uri !== undefined;
+    if (isOfOwnCluster || checkServerIdentity(host, shown.toLegacyObject()) === undefined) return undefined;
   } catch (error) {
     return error as Error;
   }
@@ -123,7 +137,13 @@ function strangerError(
 function handshakeError(error: Error, shown: X509Certificate | undefined, socket: TLSSocket): Error {
   // An error of `strangerError` has its words already.
   if (KvorumError.is(error) || !socket.authorizationError) return error;
-  return refusalOf(shown, chainFaultOf((error as NodeJS.ErrnoException).code ?? error.message));
+  // Node has no code for some of OpenSSL's errors, such as a violated name constraint.
+  const { code = 'UNSPECIFIED', message } = error as NodeJS.ErrnoException;
+  const fault = code === 'UNSPECIFIED' ? message : chainFaultOf(code);
+  // Bun does not expose a certificate that it has rejected.
+  if (shown === undefined)
+    return new KvorumError('IDENTITY', `the node's certificate was rejected: ${fault}`);
+  return refusalOf(shown, fault);
 }
 
 /** What went wrong with TLS, for people; `undefined`: it was something else. Alerts may come late. */

@@ -2,11 +2,13 @@
 // decides when a connection has been silent for too long. A closed link is forgotten at once; its socket is
 // destroyed when the other side does not say goodbye soon.
 
+import { randomFillSync } from 'node:crypto';
 // By its name: what makes CommonJS of modules (jest, with ts-jest) may not find a default export.
 import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
 import { codeHeader } from '../../wire/clients/refusal.js';
 import { wireLimits } from '../../wire/limits.js';
+import { connectionHeader, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';
 import { platform } from './platform.js';
 import { TlsDial, tlsFaultOf } from './tls.js';
@@ -60,15 +62,14 @@ export class WebSocketClient implements ClientNetwork {
     const link = ++this.lastLink;
     const { credentials, holdsProcess } = this.options;
     const dial = credentials === undefined ? undefined : new TlsDial(credentials, holdsProcess);
+    const masks = new FrameMasks(randomFillSync);
     let socket: WebSocket;
     try {
       socket = new WebSocket(`${dial === undefined ? 'ws' : 'wss'}://${address}/client`, {
         perMessageDeflate: false,
         maxPayload: wireLimits.messageBytesMax,
         followRedirects: false,
-        // Masking protects proxies from scripts in browsers; here it would only cost a copy. Zero is a valid
-        // mask.
-        generateMask: () => undefined,
+        generateMask: masks.generate,
         ...(holdsProcess ? {} : { finishRequest: endUnheld }),
         // With it neither an agent nor a cache of sessions is used. The types of ws know another form of it.
         ...(dial === undefined ? {} : { createConnection: dial.open.bind(dial) as never }),
@@ -77,6 +78,10 @@ export class WebSocketClient implements ClientNetwork {
       platform.setImmediate(() => this.handler?.onClosed(link, (error as Error).message));
       return link;
     }
+    socket.once('upgrade', (response) => {
+      const isDirect = isDirectLoopback(response.socket, response.headers[connectionHeader]);
+      if (isDirect || dial?.endsAtNode === true) masks.disable();
+    });
     this.sockets.set(link, socket);
     this.living.add(socket);
     this.listen(link, address, socket, dial);

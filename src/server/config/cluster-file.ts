@@ -70,6 +70,10 @@ const mapped = z.record(
 
 const tlsFields = z.strictObject({
   folder: z.string().min(1).optional(),
+  ca: z.string().min(1).optional(),
+  cert: z.string().min(1).optional(),
+  key: z.string().min(1).optional(),
+  denied: z.string().min(1).optional(),
   clients: z.enum(['required', 'none']).optional(),
   names: mapped.optional(),
 });
@@ -244,7 +248,7 @@ function tlsOf({ name, tls }: z.infer<typeof clusterFile>, source: string): TlsC
     const fact = `${source}: name is missing`;
     throw new KvorumError('CONFIG', `${fact}: with tls the cluster needs one, for its certificates`);
   }
-  const { folder = defaultFolder, clients = 'required', names = {} } = tls;
+  const { folder = defaultFolder, clients = 'required', names = {}, ...files } = tls;
   const byHost = Object.entries(names).map(([host, path]) => [host.toLowerCase(), path] as const);
-  return { cluster: name, folder, clients, names: new Map(byHost) };
+  return { cluster: name, folder, files, clients, names: new Map(byHost) };
 }

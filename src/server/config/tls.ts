@@ -1,23 +1,39 @@
 // What a cluster file says of certificates, and the files that a node reads for it: its own certificate and
 // key, the authorities that it trusts, and who is denied.
 
-import type { X509Certificate } from 'node:crypto';
 import { lstatSync, readFileSync, statSync } from 'node:fs';
+import { isAbsolute, join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { Credentials, type NamedText } from '../../certificates/credentials.js';
-import { deniedIn } from '../../certificates/denied.js';
-import { commonFiles, ownFiles, type CommonFiles, type OwnFiles } from '../../certificates/folder.js';
+import type { Chain } from '../../certificates/chain.js';
+import { Credentials } from '../../certificates/credentials.js';
+import { deniedIn, parseDenyList } from '../../certificates/denied.js';
+import { commonFiles, ownFiles } from '../../certificates/folder.js';
 import { uriOf } from '../../certificates/identity.js';
 import { judge, type IdentityRules } from '../../certificates/judge.js';
+import { decodeText, type NamedText } from '../../certificates/pem.js';
 import type { TlsPolicy } from '../../transport/security.js';
+
+/** Each is absolute or relative to the `folder` of `TlsConfig`, and `{id}` in it stands for the node's id. */
+export interface TlsFiles {
+  /** The trusted CAs. Default: `ca.crt`. */
+  readonly ca?: string | undefined;
+  /** The node's certificate and its intermediate CAs. Default: `node-{id}.crt`. */
+  readonly cert?: string | undefined;
+  /** The node's private key. Default: `node-{id}.key`. */
+  readonly key?: string | undefined;
+  /** The deny list. Default: `denied`, which may be missing. A file that is named here must exist. */
+  readonly denied?: string | undefined;
+}
 
 export interface TlsConfig {
   /** The name of the cluster, as its certificates have it. */
   readonly cluster: string;
   /** Where the files are. */
   readonly folder: string;
+  /** File names that differ from those of `kvorum cert`. */
+  readonly files?: TlsFiles;
   /** `none`: clients may come without a certificate. */
   readonly clients: 'required' | 'none';
   /** For whom certificates of other authorities speak: `node/<id>` or `user/<name>`, by DNS name. */
@@ -34,62 +50,78 @@ export function versionOf(tls: TlsConfig, nodeId: NodeId): string {
 
 function versionOfFile(path: string): string {
   try {
-    const { ino, size, mtimeMs } = statSync(path);
-    return `${ino} ${size} ${mtimeMs}`;
+    const { ino, size, mtimeMs, ctimeMs } = statSync(path);
+    return `${ino} ${size} ${mtimeMs} ${ctimeMs}`;
   } catch (error) {
     return String((error as NodeJS.ErrnoException).code);
   }
 }
 
-/** Reads all files and checks them as a whole. Throws `CONFIG`, naming the file and what is wrong with it. */
+/**
+ * Reads all files and checks them as a whole. `earlyMs`: accepts certificates that become valid within this
+ * time. Throws `CONFIG`, naming the file and what is wrong with it.
+ */
 export function loadTlsPolicy(
   tls: TlsConfig,
   nodeId: NodeId,
   nowMs: number,
   passphrase: string | undefined,
+  earlyMs = 0,
 ): TlsPolicy {
-  const { authorities, certificate, key, denied } = filesOf(tls, nodeId);
-  const texts = { ca: read(authorities), certificate: read(certificate), key: read(key), passphrase };
-  const credentials = new Credentials(texts, nowMs);
+  const files = filesOf(tls, nodeId);
+  const { cert: certificate } = files;
+  const text = (field: FileField): NamedText => read(files[field], field);
+  const texts = { ca: text('ca'), certificate: text('cert'), key: text('key'), passphrase };
+  const credentials = new Credentials(texts, nowMs, earlyMs);
   checkTaken(credentials, certificate);
   const rules: IdentityRules = {
     cluster: tls.cluster,
     names: tls.names,
-    denied: readDenied(denied, tls.cluster),
+    denied: deniedIn(readDenyList(tls, nodeId), tls.cluster),
   };
-  const own = credentials.certificate;
-  if (own !== undefined) {
-    const identity = identityOf(own, rules, certificate);
+  if (credentials.chain !== undefined) {
+    const identity = identityOf(credentials.chain, rules, certificate);
     if (identity.kind !== 'node' || identity.name !== nodeId) {
       const fact = `${certificate} is that of ${uriOf(identity)}, and this is node ${nodeId}`;
       const advice = `put its own there, or remove this one with its key and run kvorum cert node ${nodeId}`;
       throw new KvorumError('CONFIG', `${fact}: ${advice}`);
     }
   }
+  // A node accepts connections and dials its peers with the same certificate.
+  credentials.checkUsableAs(['server', 'client'], certificate);
   return { credentials, rules, clients: tls.clients };
 }
 
-/** Who is not trusted any more, by its file alone. Throws `CONFIG`. */
-export function loadDenied({ folder, cluster }: TlsConfig): ReadonlySet<string> {
-  return readDenied(commonFiles(folder).denied, cluster);
+/** The valid lines of the deny list, whatever is wrong with other lines or files. Throws `CONFIG`. */
+export function loadDenied(tls: TlsConfig, nodeId: NodeId): ReadonlySet<string> {
+  return parseDenyList(readDenyList(tls, nodeId), tls.cluster).entries;
 }
 
-function readDenied(path: string, cluster: string): ReadonlySet<string> {
-  // A link that leads nowhere is no empty list: who stands on it would be let in.
-  return lstatSync(path, { throwIfNoEntry: false }) ? deniedIn(read(path), cluster) : new Set();
+function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
+  const path = filesOf(tls, nodeId).denied;
+  // A mistyped name or a link that leads nowhere is not an empty list: denied peers would be let in.
+  const isAbsent = tls.files?.denied === undefined && !lstatSync(path, { throwIfNoEntry: false });
+  return isAbsent ? { source: path, text: '' } : read(path, 'denied');
 }
 
-/** All that are read; `denied` may be missing. */
-function filesOf(
-  { folder }: TlsConfig,
-  nodeId: NodeId,
-): Pick<CommonFiles & OwnFiles, 'authorities' | 'certificate' | 'key' | 'denied'> {
-  const { authorities, denied } = commonFiles(folder);
-  const { certificate, key } = ownFiles(folder, { kind: 'node', name: nodeId });
-  return { authorities, certificate, key, denied };
+type FileField = keyof TlsFiles;
+
+function filesOf(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
+  const { authorities, denied } = commonFiles(tls.folder);
+  const { certificate, key } = ownFiles(tls.folder, { kind: 'node', name: nodeId });
+  const pathOf = (field: FileField): string | undefined => {
+    const name = tls.files?.[field]?.replaceAll('{id}', nodeId);
+    return name === undefined || isAbsolute(name) ? name : join(tls.folder, name);
+  };
+  return {
+    ca: pathOf('ca') ?? authorities,
+    cert: pathOf('cert') ?? certificate,
+    key: pathOf('key') ?? key,
+    denied: pathOf('denied') ?? denied,
+  };
 }
 
-/** Half a certificate at the end of the file, or a digest that is too weak, only OpenSSL finds. */
+/** OpenSSL has rules of its own, such as which signature digests are too weak. */
 function checkTaken(credentials: Credentials, path: string): void {
   try {
     createSecureContext(credentials.forTls());
@@ -101,20 +133,22 @@ function checkTaken(credentials: Credentials, path: string): void {
 }
 
 /** For whom the own certificate speaks, as others will judge it. */
-function identityOf(own: X509Certificate, rules: IdentityRules, path: string): Identity {
+function identityOf(chain: Chain, rules: IdentityRules, path: string): Identity {
   try {
-    return judge(own, rules);
+    return judge(chain.leaf, rules, chain);
   } catch (cause) {
     throw new KvorumError('CONFIG', `${path}: ${(cause as Error).message}`, { cause });
   }
 }
 
-function read(path: string): NamedText {
+function read(path: string, field: FileField): NamedText {
   try {
-    return { source: path, text: readFileSync(path, 'utf8') };
+    return { source: path, text: decodeText(readFileSync(path)) };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    const reason = code === 'ENOENT' ? 'there is no such file; kvorum cert makes it' : message;
+    const advice = field === 'denied' ? 'create it, even if empty' : 'kvorum cert makes it';
+    const missing = `there is no such file; ${advice}, or set tls.${field} in the cluster file to another name`;
+    const reason = code === 'ENOENT' ? missing : message;
     throw new KvorumError('CONFIG', `cannot read ${path}: ${reason}`, { cause });
   }
 }

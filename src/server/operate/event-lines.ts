@@ -105,10 +105,15 @@ const eventLines = {
   },
   certificateEnds: {
     level: 'warn',
-    text: ({ daysLeft }) =>
-      daysLeft < 0
+    text: ({ daysLeft, authority }) => {
+      if (authority !== undefined) {
+        const when = daysLeft < 0 ? 'has expired' : `expires in ${daysLeft} days`;
+        return `the CA certificate ${authority} ${when}, and with it every certificate below it: renew or replace the CA`;
+      }
+      return daysLeft < 0
         ? 'the certificate of this node has expired, and nobody lets it in: kvorum cert renew makes another'
-        : `the certificate of this node ends in ${daysLeft} days; kvorum cert renew makes another`,
+        : `the certificate of this node ends in ${daysLeft} days; kvorum cert renew makes another`;
+    },
   },
   trustLost: {
     level: 'warn',

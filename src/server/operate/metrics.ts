@@ -251,8 +251,8 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
   kvorum_certificate_left_seconds: {
     type: 'gauge',
     help:
-      'Until a certificate ends; less than 0 when it has. `node`: its own; authorities that it trusts by ' +
-      'their SHA-256. Not there without TLS.',
+      'Until a certificate ends; less than 0 when it has. `node`: its own; trusted CAs and the intermediates ' +
+      'of its chain by their SHA-256. Not there without TLS.',
     unit: 'seconds',
     from: 'server/operate',
     labelName: 'certificate',

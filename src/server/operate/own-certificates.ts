@@ -1,9 +1,11 @@
-// Reads the certificates of a running node again when one of their files has changed, or when it is asked to,
-// and warns before the node's own certificate ends. Files that cannot be used change nothing, and the log
-// says so. But whoever is denied from now on is, whatever is wrong with the other files.
+// Reloads the certificates of a running node when a file changes or on request, and warns before they expire.
+// Files that cannot be used change nothing and are retried, since a certificate may only be early. New
+// entries of the deny list take effect whatever is wrong with the other files.
 
+import type { X509Certificate } from 'node:crypto';
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { fingerprintOf } from '../../certificates/judge.js';
+import { expiryMsOf, oneLine } from '../../certificates/x509.js';
 import type { TlsPolicy } from '../../transport/security.js';
 import type { NodeEvent } from '../events.js';
 
@@ -31,9 +33,8 @@ export class OwnCertificates {
   /** In use. */
   private policy: TlsPolicy;
   private version: string;
-  private endsAtMs: Millis | undefined;
-  /** The last one of `warnedDays` that was warned of. */
-  private warned = Infinity;
+  /** For each certificate by its fingerprint, the last one of `warnedDays` that was warned of. */
+  private readonly warned = new Map<string, number>();
   /** Why the files as they are now are not used. */
   private fault: string | undefined;
   private timer: TimerHandle;
@@ -43,49 +44,51 @@ export class OwnCertificates {
     this.options = options;
     this.policy = policy;
     this.version = version;
-    this.endsAtMs = policy.credentials.expiresAtMs;
     this.look();
   }
 
   /** Until the own certificate ends; less than 0 when it has. */
   get leftMs(): Millis {
-    return (this.endsAtMs ?? Infinity) - this.options.clock.wallMs();
+    return (this.policy.credentials.expiresAtMs ?? Infinity) - this.options.clock.wallMs();
   }
 
-  /** Those that are trusted, by their SHA-256, and what is left of each. */
+  /** The trusted CAs and the intermediates of the own chain, by their SHA-256, and what is left of each. */
   get authorities(): { readonly label: string; readonly leftMs: Millis }[] {
-    const nowMs = this.options.clock.wallMs();
-    return this.policy.credentials.authorities.map((one) => ({
-      label: fingerprintOf(one),
-      leftMs: Date.parse(one.validTo) - nowMs,
-    }));
+    const { authorities, chain } = this.policy.credentials;
+    const all = [...authorities, ...(chain?.path.slice(1) ?? [])];
+    const distinct = new Map(all.map((one) => [fingerprintOf(one), this.leftMsOf(one)]));
+    return [...distinct].map(([label, leftMs]) => ({ label, leftMs }));
   }
 
   /** What is wrong, for the status; empty when nothing is. */
   get trouble(): string {
-    if (this.fault !== undefined) return `older certificates are in use: ${this.fault}`;
-    const days = this.leftMs / dayMs;
-    if (days < 0) return 'the certificate of this node has expired: kvorum cert renew';
-    return days > warnedDays[1] ? '' : `the certificate of this node ends in ${days.toFixed(1)} days`;
+    const expiry = this.expiryWarning;
+    if (this.fault === undefined) return expiry;
+    return `older certificates are in use: ${this.fault}${expiry === '' ? '' : `; ${expiry}`}`;
   }
 
   /** Reads the files again, whether they have changed or not. */
   read(): void {
-    const { load, use, report, version } = this.options;
-    this.version = version();
+    this.version = this.options.version();
+    const fault = this.reload();
+    if (fault !== undefined) this.options.report({ kind: 'certificatesRefused', error: fault });
+  }
+
+  /** Returns why the files cannot be used, if so. */
+  private reload(): string | undefined {
+    const { load, use, report } = this.options;
     try {
       const policy = load();
       use(policy);
       this.policy = policy;
       this.fault = undefined;
-      this.endsAtMs = policy.credentials.expiresAtMs;
-      this.warned = Infinity;
-      report({ kind: 'certificatesRead', daysLeft: this.daysLeft });
+      this.warned.clear();
+      report({ kind: 'certificatesRead', daysLeft: Math.floor(this.leftMs / dayMs) });
     } catch (error) {
       this.fault = (error as Error).message;
-      report({ kind: 'certificatesRefused', error: this.fault });
       this.denyMore();
     }
+    return this.fault;
   }
 
   /** The own certificate may have expired, say. Takes nobody off the list: a whole set of files does that. */
@@ -107,17 +110,51 @@ export class OwnCertificates {
     this.options.timers.clear(this.timer);
   }
 
-  private get daysLeft(): number {
-    return Math.floor(this.leftMs / dayMs);
+  private leftMsOf(certificate: X509Certificate): Millis {
+    return expiryMsOf(certificate) - this.options.clock.wallMs();
+  }
+
+  /**
+   * The certificates whose expiry would stop new connections, the earliest first: the own chain, and other
+   * trusted CAs, which may sign clients. Such a CA is left out once it has expired or has a successor of the
+   * same name, because bundles keep old CAs.
+   */
+  private get watched(): X509Certificate[] {
+    const { authorities, chain } = this.policy.credentials;
+    const isReplaced = (one: X509Certificate): boolean =>
+      authorities.some((other) => other.subject === one.subject && expiryMsOf(other) > expiryMsOf(one));
+    const isDue = (one: X509Certificate): boolean => this.leftMsOf(one) <= warnedDays[0] * dayMs;
+    const others = authorities.filter((one) => isDue(one) && this.leftMsOf(one) >= 0 && !isReplaced(one));
+    return [...new Set([...(chain?.path ?? []), ...others])].sort((a, b) => expiryMsOf(a) - expiryMsOf(b));
+  }
+
+  private get expiryWarning(): string {
+    const [first] = this.watched;
+    const days = first === undefined ? Infinity : this.leftMsOf(first) / dayMs;
+    if (first === undefined || days > warnedDays[1]) return '';
+    if (first !== this.policy.credentials.certificate) {
+      const when = days < 0 ? 'has expired' : `expires in ${days.toFixed(1)} days`;
+      return `the CA certificate ${oneLine(first.subject)} ${when}`;
+    }
+    if (days < 0) return 'the certificate of this node has expired: kvorum cert renew';
+    return `the certificate of this node ends in ${days.toFixed(1)} days`;
+  }
+
+  private warnOfExpiry(certificate: X509Certificate): void {
+    const leftMs = this.leftMsOf(certificate);
+    const fingerprint = fingerprintOf(certificate);
+    const due = warnedDays.findLast((days) => leftMs <= days * dayMs);
+    if (due === undefined || due >= (this.warned.get(fingerprint) ?? Infinity)) return;
+    this.warned.set(fingerprint, due);
+    const isOwn = certificate === this.policy.credentials.certificate;
+    const which = isOwn ? {} : { authority: oneLine(certificate.subject), fingerprint };
+    this.options.report({ kind: 'certificateEnds', daysLeft: Math.floor(leftMs / dayMs), ...which });
   }
 
   private look(): void {
     if (this.options.version() !== this.version) this.read();
-    const due = warnedDays.findLast((days) => this.leftMs <= days * dayMs);
-    if (due !== undefined && due < this.warned) {
-      this.warned = due;
-      this.options.report({ kind: 'certificateEnds', daysLeft: this.daysLeft });
-    }
+    else if (this.fault !== undefined) this.reload();
+    for (const certificate of this.watched) this.warnOfExpiry(certificate);
     this.timer = this.options.timers.set(lookMs, () => this.look());
   }
 }

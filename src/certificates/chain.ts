@@ -1,0 +1,66 @@
+// Finds the CAs above a certificate by their signatures. The order in a file or a handshake means nothing,
+// and a CA counts whether it was presented or is in the CA file: a peer chooses what it presents.
+
+import type { X509Certificate } from 'node:crypto';
+import { KvorumError } from '../base/errors.js';
+import { isAuthority, isSelfIssued, isSignedBy } from './x509.js';
+
+export interface Chain {
+  readonly leaf: X509Certificate;
+  /** The other certificates that came with the leaf. */
+  readonly presented: readonly X509Certificate[];
+  /** From the leaf to the nearest trust anchor or, if there is none, as far as issuers are known. */
+  readonly path: readonly X509Certificate[];
+  /** Every known CA above the leaf, nearest first. Cross-signed and reissued CAs are not all in `path`. */
+  readonly issuers: readonly X509Certificate[];
+  /** Whether `path` ends at a trust anchor. */
+  readonly isTrusted: boolean;
+}
+
+/** Bounds the signature checks for one handshake. */
+const presentedMax = 16;
+
+/** Checks signatures only, not dates or key usage. Of two equal candidates, the earlier one is in `path`. */
+export function buildChain(
+  leaf: X509Certificate,
+  presented: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): Chain {
+  const candidates = new Map<string, X509Certificate>();
+  for (const one of [...authorities, ...presented.filter(isAuthority)]) {
+    if (!candidates.has(one.fingerprint256)) candidates.set(one.fingerprint256, one);
+  }
+  // A breadth-first search: the loop also visits the paths that it appends.
+  const paths = [{ top: leaf, path: [leaf] }];
+  for (const { top, path } of paths) {
+    for (const [fingerprint, one] of candidates) {
+      if (!isSignedBy(top, one)) continue;
+      candidates.delete(fingerprint);
+      paths.push({ top: one, path: [...path, one] });
+    }
+  }
+  const trusted = paths.find(({ top }) => authorities.includes(top) && isTrustAnchor(top, authorities));
+  const path = (trusted ?? paths.at(-1))?.path ?? [leaf];
+  const issuers = paths.slice(1).map(({ top }) => top);
+  return { leaf, presented, path, issuers, isTrusted: trusted !== undefined };
+}
+
+/** For a certificate from a TLS socket, whose `issuerCertificate` links are the list that the peer sent. */
+export function buildPeerChain(leaf: X509Certificate, authorities: readonly X509Certificate[]): Chain {
+  const presented: X509Certificate[] = [];
+  let next = leaf.issuerCertificate;
+  for (; next !== undefined && presented.length <= presentedMax; next = next.issuerCertificate) {
+    if (next === (presented.at(-1) ?? leaf)) break;
+    presented.push(next);
+  }
+  // A denied CA must not hide in the part of the list that is not searched.
+  if (presented.length > presentedMax) {
+    throw new KvorumError('IDENTITY', `more than ${presentedMax} CA certificates were sent in the handshake`);
+  }
+  return buildChain(leaf, presented, authorities);
+}
+
+/** Whether a chain ends at this CA of the CA file: it is a root, or its issuer is not in the file. */
+export function isTrustAnchor(authority: X509Certificate, authorities: readonly X509Certificate[]): boolean {
+  return isSelfIssued(authority) || !authorities.some((one) => isSignedBy(authority, one));
+}

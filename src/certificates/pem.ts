@@ -1,0 +1,166 @@
+// Reads certificates and private keys from PEM text (RFC 7468), whatever an editor, a YAML file or an
+// environment variable did to its whitespace. A damaged block is an error and is never skipped. No error
+// quotes the text, which may hold a key.
+
+import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
+import { KvorumError } from '../base/errors.js';
+import { decodeFileText } from '../base/text.js';
+
+/** A text, and what it is called in errors: a file, an option. */
+export interface NamedText {
+  readonly source: string;
+  readonly text: string;
+}
+
+interface Block {
+  readonly label: string;
+  readonly body: string;
+  readonly line: number;
+}
+
+const marker = /-----(BEGIN|END) ([A-Z0-9 #]{1,40})-----/g;
+const damagedMarker = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
+/** Of a key that is encrypted in OpenSSL's traditional format, as step-ca writes it. */
+const encryptionHeaders = /Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?(\S+)/;
+
+/** Decodes UTF-8 or UTF-16. Anything else is read as Latin-1, since only comments can be outside ASCII. */
+export function decodeText(bytes: Uint8Array): string {
+  try {
+    return decodeFileText(bytes);
+  } catch {
+    return Buffer.from(bytes).toString('latin1');
+  }
+}
+
+/** All certificates of the text in their order, at least one. Other blocks are ignored. Throws `CONFIG`. */
+export function readCertificates(file: NamedText): X509Certificate[] {
+  const { source } = file;
+  const blocks = blocksOf(file);
+  const withTrust = blocks.find(({ label }) => label === 'TRUSTED CERTIFICATE');
+  if (withTrust !== undefined) {
+    throw configError(
+      `${source}: line ${withTrust.line} has a certificate with OpenSSL trust settings, which are not supported: convert it with openssl x509 -in FILE`,
+    );
+  }
+  const found = blocks.filter(({ label }) => /^(?:X509 )?CERTIFICATE$/.test(label));
+  if (found.length > 0) return found.map((block) => parseCertificate(source, block));
+  if (blocks.some(isPrivateKey)) {
+    throw configError(`${source} is a key, and a certificate is needed (-----BEGIN CERTIFICATE-----)`);
+  }
+  throw configError(
+    `${source} has no certificate in PEM (-----BEGIN CERTIFICATE-----)${describeContent(file, blocks)}`,
+  );
+}
+
+/** The first private key of the text: PKCS #8, PKCS #1 or SEC 1, encrypted or not. Throws `CONFIG`. */
+export function readKey(file: NamedText, passphrase?: string): KeyObject {
+  const { source } = file;
+  const blocks = blocksOf(file);
+  const block = blocks.find(isPrivateKey);
+  if (block === undefined) {
+    throw configError(
+      `${source} has no private key in PEM (-----BEGIN PRIVATE KEY-----)${describeContent(file, blocks)}`,
+    );
+  }
+  const { label, body, line } = block;
+  const [headers = '', cipher] = encryptionHeaders.exec(body) ?? [];
+  const isEncrypted = cipher !== undefined || label.startsWith('ENCRYPTED');
+  if (isEncrypted && passphrase === undefined) {
+    throw configError(
+      `${source} is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE, or passphrase in tls)`,
+    );
+  }
+  const bytes = bytesOf(source, { label, line, body: body.replace(headers, '') });
+  const key = encodePem(label, bytes, cipher && `Proc-Type: 4,ENCRYPTED\nDEK-Info: ${cipher}\n\n`);
+  try {
+    return createPrivateKey(passphrase === undefined ? key : { key, passphrase });
+  } catch (cause) {
+    // What OpenSSL says of a key stays out of messages.
+    const fact = isEncrypted
+      ? 'has another passphrase than the one that was given'
+      : `has a private key that cannot be read (${label}, line ${line})`;
+    throw new KvorumError('CONFIG', `${source} ${fact}`, {
+      details: { code: (cause as NodeJS.ErrnoException).code },
+    });
+  }
+}
+
+export function encodePem(label: string, bytes: Uint8Array, headers = ''): string {
+  const lines = Buffer.from(bytes)
+    .toString('base64')
+    .replace(/.{1,64}/g, '$&\n');
+  return `-----BEGIN ${label}-----\n${headers}${lines}-----END ${label}-----\n`;
+}
+
+function blocksOf({ source, text }: NamedText): Block[] {
+  const blocks: Block[] = [];
+  let open: Block | undefined;
+  const unfinished = ({ label, line }: Block): KvorumError =>
+    configError(`${source} is incomplete: -----BEGIN ${label}----- in line ${line} has no END line`);
+  for (const [index, content] of text.split(/\r\n|\r|\n/).entries()) {
+    const line = index + 1;
+    if (content.trimStart().startsWith('#')) continue;
+    // Splitting on `marker` gives text, then kind, label and text for each marker in the line.
+    const parts = content.split(marker);
+    for (let at = 0; at < parts.length; at += 3) {
+      const [between = '', kind, label = ''] = parts.slice(at, at + 3);
+      if (damagedMarker.test(between)) {
+        throw configError(`${source}: line ${line} is a damaged BEGIN or END line: each side needs five "-"`);
+      }
+      if (open !== undefined) open = { ...open, body: `${open.body}${between}\n` };
+      if (kind === undefined) continue;
+      if (open !== undefined && (kind === 'BEGIN' || label !== open.label)) throw unfinished(open);
+      if (open !== undefined) blocks.push(open);
+      else if (kind === 'END') {
+        throw configError(
+          `${source} is incomplete: -----END ${label}----- in line ${line} has no BEGIN line`,
+        );
+      }
+      open = kind === 'BEGIN' ? { label, body: '', line } : undefined;
+    }
+  }
+  if (open !== undefined) throw unfinished(open);
+  // JSON and .env files write a line break as a backslash and a letter.
+  return blocks.map((block) => ({ ...block, body: block.body.replace(/\\[rn]/g, '\n') }));
+}
+
+function bytesOf(source: string, { label, body, line }: Block): Buffer {
+  const base64 = body.replace(/\s/g, '');
+  if (/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return Buffer.from(base64, 'base64');
+  throw configError(`${source}: the ${label} block that begins in line ${line} is not valid base64`);
+}
+
+function parseCertificate(source: string, block: Block): X509Certificate {
+  const bytes = bytesOf(source, block);
+  try {
+    return new X509Certificate(encodePem('CERTIFICATE', bytes));
+  } catch (cause) {
+    throw new KvorumError(
+      'CONFIG',
+      `${source} has a certificate that cannot be read: the one in line ${block.line} is damaged or incomplete`,
+      { cause },
+    );
+  }
+}
+
+function isPrivateKey({ label }: Block): boolean {
+  return label.endsWith('PRIVATE KEY');
+}
+
+/** What the file holds instead of what was expected, to end an error message. */
+function describeContent({ text }: NamedText, [first]: readonly Block[]): string {
+  if (first?.label === 'PKCS7') return ': it is PKCS #7; convert it with openssl pkcs7 -print_certs';
+  if (first?.label.endsWith('REQUEST') === true) return ': it is a signing request that a CA has yet to sign';
+  if (first !== undefined) return `: it has -----BEGIN ${first.label}-----`;
+  if (text.trim() === '') return ': it is empty';
+  // "-----BEGIN" in base64.
+  if (text.trimStart().startsWith('LS0tLS1CRUdJ'))
+    return ': it is base64-encoded PEM; decode it with base64 -d';
+  // DER begins with the tag of a sequence, which is the digit 0 in ASCII.
+  if (!text.startsWith('0') || !text.includes('\u0002')) return '';
+  return ': it is binary; convert DER with openssl x509 or openssl pkey, and PKCS #12 with openssl pkcs12';
+}
+
+function configError(message: string): KvorumError {
+  return new KvorumError('CONFIG', message);
+}

@@ -1,0 +1,93 @@
+// Builds certificates with the extensions that other CAs use, without needing the openssl program.
+
+import { createPublicKey, randomBytes, sign, X509Certificate, type KeyObject } from 'node:crypto';
+import { Credentials } from '../../src/certificates/credentials.js';
+import { bitString, element, objectId, sequence, tags } from '../../src/certificates/der.js';
+import { bytesOfAddress } from '../../src/certificates/hosts.js';
+import { makeKey, type Validity } from '../../src/certificates/issue.js';
+import { extensionIds, fieldTags, nameTags, purposes, subjectBytesOf } from '../../src/certificates/x509.js';
+import { validity, type TestAuthority } from './helpers.js';
+
+export interface Issued extends TestAuthority {
+  readonly keyPem: string;
+}
+
+export interface Profile {
+  /** Default: it signs itself. */
+  readonly by?: TestAuthority;
+  readonly key?: KeyObject;
+  readonly during?: Validity;
+  /** Without any, the certificate is of version 1. */
+  readonly extensions?: readonly Uint8Array[];
+}
+
+const yes = element(tags.boolean, Buffer.of(0xff));
+
+export function extension(id: string, value: Uint8Array, isCritical = false): Uint8Array {
+  return sequence(objectId(id), ...(isCritical ? [yes] : []), element(tags.octetString, value));
+}
+
+export const usage = (...names: (keyof typeof purposes)[]): Uint8Array =>
+  extension(extensionIds.extendedKeyUsage, sequence(...names.map((name) => objectId(purposes[name]))));
+export const bits = (id: string, byte: number): Uint8Array => extension(id, bitString(Buffer.of(byte)));
+export const dns = (name: string): Uint8Array => element(nameTags.dns, Buffer.from(name));
+export const uri = (name: string): Uint8Array => element(nameTags.uri, Buffer.from(name));
+/** An address, or in a name constraint an address and its mask. */
+export const ip = (...parts: string[]): Uint8Array => element(nameTags.address, ...parts.map(bytesOfAddress));
+export const altNames = (...names: Uint8Array[]): Uint8Array =>
+  extension(extensionIds.subjectNames, sequence(...names));
+
+export function nameConstraints(kind: 'permitted' | 'excluded', ...bases: Uint8Array[]): Uint8Array {
+  const subtrees = element(kind === 'permitted' ? 0xa0 : 0xa1, ...bases.map((base) => sequence(base)));
+  return extension('2.5.29.30', sequence(subtrees), true);
+}
+
+export function certify(commonName: string, profile: Profile = {}): Issued {
+  const { by, key = makeKey(), during = validity, extensions = [] } = profile;
+  const text = element(tags.utf8String, Buffer.from(commonName));
+  const subject = sequence(element(tags.set, sequence(objectId('2.5.4.3'), text)));
+  const algorithm = sequence(objectId('1.2.840.10045.4.3.2'));
+  const time = (ms: number): Uint8Array =>
+    element(tags.generalizedTime, Buffer.from(new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '')));
+  const ifVersion3 = (field: Uint8Array): Uint8Array[] => (extensions.length > 0 ? [field] : []);
+  const content = sequence(
+    ...ifVersion3(element(fieldTags.version, element(tags.integer, Buffer.of(2)))),
+    element(tags.integer, Buffer.of(1), randomBytes(8)),
+    algorithm,
+    by === undefined ? subject : subjectBytesOf(by.certificate),
+    sequence(time(during.fromMs), time(during.toMs)),
+    subject,
+    createPublicKey(key).export({ type: 'spki', format: 'der' }),
+    ...ifVersion3(element(fieldTags.extensions, sequence(...extensions))),
+  );
+  const signature = bitString(sign('sha256', content, by?.key ?? key));
+  const certificate = new X509Certificate(Buffer.from(sequence(content, algorithm, signature)));
+  const keyPem = key.export({ type: 'pkcs8', format: 'pem' }).toString();
+  return { key, keyPem, certificate, pem: certificate.toString() };
+}
+
+export function makeCa(name: string, profile: Profile & { readonly pathLength?: number } = {}): Issued {
+  const limit =
+    profile.pathLength === undefined ? [] : [element(tags.integer, Buffer.of(profile.pathLength))];
+  const isCa = extension(extensionIds.basicConstraints, sequence(yes, ...limit), true);
+  return certify(name, { ...profile, extensions: [isCa, ...(profile.extensions ?? [])] });
+}
+
+/** Of the cluster shop. `extensions` replace the default extended key usage. */
+export function makeNode(id: string, by: TestAuthority, profile: Profile = {}): Issued {
+  const names = altNames(uri(`kvorum://shop/node/${id}`), dns(`${id}.db.example`), ip('127.0.0.1'));
+  const { extensions = [usage('server', 'client')] } = profile;
+  return certify(id, { ...profile, by, extensions: [names, ...extensions] });
+}
+
+export function makeUser(name: string, by: TestAuthority): Issued {
+  return certify(name, { by, extensions: [altNames(uri(`kvorum://shop/user/${name}`)), usage('client')] });
+}
+
+export const pemOf = (...all: readonly TestAuthority[]): string => all.map(({ pem }) => pem).join('');
+
+export function credentialsOf(ca: string, cert: string, key: string, nowMs = Date.now()): Credentials {
+  const named = (source: string, text: string): { source: string; text: string } => ({ source, text });
+  const texts = { ca: named('ca.crt', ca), certificate: named('tls.crt', cert), key: named('tls.key', key) };
+  return new Credentials(texts, nowMs);
+}

@@ -1,0 +1,76 @@
+// Mutants of the deny list for CAs, of intermediates as trust anchors, and of frame masking.
+
+import type { Mutant } from './mutant.js';
+
+const file = 'test/transport/intermediates.test.ts';
+
+export const intermediateMutants: readonly Mutant[] = [
+  {
+    id: 'CA1',
+    name: 'the deny list is applied only to the CAs that a client sends',
+    test: { file, name: 'stops a client whether or not it sends that CA: its certificate' },
+    edits: [
+      {
+        file: 'transport/security.ts',
+        find: 'return judge(leaf, this.policy.rules, this.validChainOf(leaf))',
+        replace: 'return judge(leaf, this.policy.rules)',
+      },
+    ],
+  },
+  {
+    id: 'CA2',
+    name: 'the deny list is applied only to the CAs that a dialed peer sends',
+    test: { file, name: 'stops a node from linking to a peer below it' },
+    edits: [
+      {
+        file: 'transport/security.ts',
+        find: '= judge(leaf, this.policy.rules, this.validChainOf(leaf))',
+        replace: '= judge(leaf, this.policy.rules)',
+      },
+    ],
+  },
+  {
+    id: 'CA3',
+    name: 'an intermediate as trust anchor may sign for every purpose',
+    test: {
+      file: 'test/certificates/chains.test.ts',
+      name: 'is still bound by its extended key usage',
+    },
+    edits: [
+      { file: 'certificates/credentials.ts', find: 'allowsPurpose(authority, purpose)', replace: 'true' },
+    ],
+  },
+  {
+    id: 'CA4',
+    name: 'a client with a URI accepts a certificate without one for any host',
+    test: { file, name: 'verifies a node without one by its host name' },
+    edits: [
+      {
+        file: 'client/links/tls.ts',
+        find: 'cluster !== undefined && uri !== undefined',
+        replace: 'cluster !== undefined',
+      },
+    ],
+  },
+  {
+    id: 'CA5',
+    name: 'an intermediate as trust anchor never expires',
+    test: { file, name: 'an expired intermediate is no trust anchor' },
+    edits: [
+      {
+        file: 'transport/security.ts',
+        find: 'this.policy.credentials.hasValidAnchor(chain, Date.now())',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    id: 'MASK1',
+    name: 'frames are not masked on any loopback connection',
+    test: {
+      file: 'test/transport/masking.test.ts',
+      name: 'masks frames that pass through a proxy on loopback',
+    },
+    edits: [{ file: 'wire/masking.ts', find: ' && header === ', replace: ' && null !== ' }],
+  },
+];
