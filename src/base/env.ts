@@ -90,8 +90,8 @@ export interface DiskFile {
  * failure.
  */
 export interface Disk {
-  /** Opens for reading and writing; with `create` an empty file that must not exist yet. */
-  openSync(path: string, options: { create: boolean }): DiskFile;
+  /** Opens for reading and, unless `readOnly`, writing; with `create` an empty file that must not exist yet. */
+  openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile;
   /** As `openSync` with `create`, then fills it with `bytes` zeros and syncs data and length. */
   createZeroed(
     path: string,

@@ -2,6 +2,7 @@
 // entry of its log, also those of which nobody knows whether they were committed. The folder stays as it is:
 // LevelDB writes wherever it opens something, so it gets a copy, which shares the files that never change.
 
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { BackupEncoder } from '../../backup/encoder.js';
@@ -13,20 +14,21 @@ import { viewOfIdleStore } from '../../kv/pinned-view.js';
 import { SavedReader, savedTables } from '../../kv/saved/reader.js';
 import type { SavedState } from '../../kv/saved/state.js';
 import type { SavedPart } from '../../kv/saved/types.js';
+import { isLegacyDirectory, readLegacyMember } from '../../legacy/directory.js';
+import { LegacyState } from '../../legacy/state.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
 import { firstCurrent, readCurrent } from '../../storage/folder/current.js';
 import { identityOf } from '../../storage/folder/data-folder.js';
-import { lockDataFolder } from '../../storage/folder/folder-lock.js';
 import { LevelStores } from '../../storage/level/stores.js';
-import { openReadOnlyWal } from '../../storage/wal/read-only-wal.js';
+import { openReadOnlyWal, type ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
 import { containStores } from '../containment.js';
 import { readFormationRecord } from '../life/formation-record.js';
-import type { OpenedStore } from '../life/pair.js';
 import { systemClock, systemEntropy } from '../platform.js';
 import { applyLog } from './apply-log.js';
 import { openStoreAlone } from './open-store.js';
+import { guardForReading, type ReadGuard } from './read-guard.js';
 import { copyStore, removeFolder } from './store-copy.js';
 
 export interface FolderBackupOptions {
@@ -51,24 +53,20 @@ export async function openFolderBackup(options: FolderBackupOptions): Promise<Fo
   const copy = new FolderCopy(options);
   try {
     const { member, isBehind } = await copy.lock();
-    const { opened, commitIndex } = await copy.applyAll();
-    const { currentOnly } = options;
-    const reader = new SavedReader(viewOfIdleStore(opened.store, savedTables), currentOnly);
-    const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
-    const state = defined(await readState(), 'the state of the store');
+    const { state, commitIndex, parts } = await copy.read();
     const header: BackupHeader = {
       ...member,
       clusterName: null,
       source: 'folder',
       commitIndex: Math.min(commitIndex, state.index),
       ...state,
-      currentOnly,
+      currentOnly: options.currentOnly,
       savedMs: Math.round(systemClock.wallMs()),
     };
     return {
       header,
       isBehind,
-      [Symbol.asyncIterator]: () => bytesOf(reader, header),
+      [Symbol.asyncIterator]: () => bytesOf(parts, header),
       [Symbol.asyncDispose]: () => copy.close(),
     };
   } catch (error) {
@@ -79,39 +77,64 @@ export async function openFolderBackup(options: FolderBackupOptions): Promise<Fo
 
 type Member = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
 
+/** A node's state at the end of its log. */
+interface Contents {
+  readonly state: SavedState;
+  /** As far as the node knew. */
+  readonly commitIndex: number;
+  readonly parts: AsyncIterable<SavedPart>;
+}
+
 /** The folder, which nobody else uses meanwhile, and beside it the copy of its store. */
 class FolderCopy {
   private readonly options: FolderBackupOptions;
   private readonly disk: NodeDisk;
+  /** Written by release a046669. */
+  private readonly isLegacy: boolean;
   /** What is to be undone, the last one first. */
   private readonly cleanups: (() => Promise<void>)[] = [];
   private member: Member | undefined;
+  private guard: ReadGuard | undefined;
   private current = firstCurrent;
 
   constructor(options: FolderBackupOptions) {
     this.options = options;
     this.disk = new NodeDisk(options.dataDirectory);
+    this.isLegacy = isLegacyDirectory(options.dataDirectory);
     this.cleanups.push(() => this.disk.closeAll());
   }
 
   async lock(): Promise<{ member: Member; isBehind: boolean }> {
     const { dataDirectory } = this.options;
-    // First of all: the lock would be made in any folder.
-    const member = memberOf(this.disk, dataDirectory);
-    const lock = await lockDataFolder(dataDirectory);
-    this.cleanups.push(() => lock.release());
+    const member = this.isLegacy
+      ? { ...readLegacyMember(dataDirectory), earlierIds: [] }
+      : memberOf(this.disk, dataDirectory);
+    const guard = await guardForReading(dataDirectory);
+    this.cleanups.push(() => guard.release());
     this.member = member;
+    this.guard = guard;
     this.current = readCurrent(readOnlyDisk(this.disk)) ?? firstCurrent;
     return { member, isBehind: this.current.catchingUp };
   }
 
-  /** `commitIndex`: as far as the node knew. */
-  async applyAll(): Promise<{ opened: OpenedStore; commitIndex: number }> {
+  /** Reads all that is needed of the data directory: the parts come from the copy. */
+  async read(): Promise<Contents> {
     const { dataDirectory, scratchDirectory } = this.options;
-    const { store, log: directory } = this.current;
+    const { store } = this.current;
     // Not before the lock is held: it may be the copy of the run that holds it.
     this.cleanups.push(() => removeFolder(scratchDirectory));
-    await copyStore(join(dataDirectory, store), join(scratchDirectory, store));
+    try {
+      await removeFolder(scratchDirectory);
+      await copyStore(join(dataDirectory, store), join(scratchDirectory, store));
+      return await (this.isLegacy ? this.readLegacy() : this.readCurrentFormat());
+    } finally {
+      // Also after a failure: files that a running node changes look corrupt.
+      await this.guard?.verify();
+    }
+  }
+
+  private async readCurrentFormat(): Promise<Contents> {
+    const { scratchDirectory, currentOnly } = this.options;
     const stores = new LevelStores(scratchDirectory);
     this.cleanups.push(() => stores.closeAll());
     let broken: Done = () => undefined;
@@ -122,22 +145,50 @@ class FolderCopy {
         broken(error as Error);
       }
     };
-    const opened = await openStoreAlone(containStores(stores, contain), store);
-    const { appliedIndex } = opened.stateMachine;
+    const opened = await openStoreAlone(containStores(stores, contain), this.current.store);
+    const { log, commitIndex } = this.openLog(opened.stateMachine.appliedIndex);
+    await new Promise<void>((resolve, reject) => {
+      broken = (error) => (error === undefined ? resolve() : reject(error));
+      applyLog(opened, log, contain, broken);
+    });
+    const reader = new SavedReader(viewOfIdleStore(opened.store, savedTables), currentOnly);
+    const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
+    return {
+      state: defined(await readState(), 'the state of the store'),
+      commitIndex,
+      parts: partsOf(reader),
+    };
+  }
+
+  private async readLegacy(): Promise<Contents> {
+    const { dataDirectory, scratchDirectory, currentOnly } = this.options;
+    const original = join(dataDirectory, this.current.store);
+    const copy = join(scratchDirectory, this.current.store);
+    const state = await LegacyState.open({ original, copy, scratch: join(scratchDirectory, 'keys') });
+    this.cleanups.push(() => state.close());
+    const { log, commitIndex } = this.openLog(state.appliedIndex);
+    if (log.baseIndex > state.appliedIndex) {
+      const files = readdirSync(original).filter((name) => name.endsWith('.log'));
+      throw new KvorumError(
+        'CORRUPT',
+        `the store ${original} is truncated (${files.join(', ') || 'its .log file is missing'}): it ends with entry ${state.appliedIndex}, and the log ${this.current.log} begins after entry ${log.baseIndex}`,
+      );
+    }
+    await state.replay(log);
+    return { state: state.savedState(currentOnly), commitIndex, parts: state.parts(currentOnly) };
+  }
+
+  private openLog(appliedIndex: number): { log: ReadOnlyWal; commitIndex: number } {
     const log = openReadOnlyWal({
       disk: this.disk,
-      directory,
+      directory: this.current.log,
       ...defined(this.member, 'whose folder it is'),
       entropy: systemEntropy,
       segmentBytes: defaultNodeConfig.wal.segmentBytes,
       report: () => undefined,
       appliedIndexFloor: appliedIndex,
     });
-    await new Promise<void>((resolve, reject) => {
-      broken = (error) => (error === undefined ? resolve() : reject(error));
-      applyLog(opened, log, contain, broken);
-    });
-    return { opened, commitIndex: Math.max(log.hardState.commitIndex, appliedIndex) };
+    return { log, commitIndex: Math.max(log.hardState.commitIndex, appliedIndex) };
   }
 
   async close(): Promise<void> {
@@ -160,12 +211,17 @@ function memberOf(disk: NodeDisk, dataDirectory: string): Member {
   throw new KvorumError('CONFIG', `${dataDirectory} ${what}: there is nothing to save`);
 }
 
-async function* bytesOf(reader: SavedReader, header: BackupHeader): AsyncGenerator<Uint8Array, void> {
-  const encoder = new BackupEncoder();
+async function* partsOf(reader: SavedReader): AsyncGenerator<SavedPart, void> {
   const next = promisify<SavedPart | undefined>((done) => reader.next(done));
+  for (let part = await next(); part !== undefined; part = await next()) yield part;
+}
+
+async function* bytesOf(
+  parts: AsyncIterable<SavedPart>,
+  header: BackupHeader,
+): AsyncGenerator<Uint8Array, void> {
+  const encoder = new BackupEncoder();
   yield encoder.begin(header);
-  for (let part = await next(); part !== undefined; part = await next()) {
-    yield* encoder.part(part);
-  }
+  for await (const part of parts) yield* encoder.part(part);
   yield encoder.end();
 }

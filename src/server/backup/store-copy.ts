@@ -1,8 +1,8 @@
 // A copy of a store's files that can be opened: LevelDB writes wherever it opens something. It shares with
 // the original what never changes.
 
-import { constants } from 'node:fs';
-import { copyFile, link, mkdir, readdir, rm } from 'node:fs/promises';
+import { constants, existsSync } from 'node:fs';
+import { chmod, copyFile, link, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
 
@@ -12,6 +12,9 @@ const tableName = /\.(ldb|sst)$/;
 const leftOut = new Set(['LOCK', 'LOG', 'LOG.old']);
 
 export async function copyStore(from: string, to: string): Promise<void> {
+  if (!existsSync(from)) {
+    throw new KvorumError('CORRUPT', `the store ${from} is missing`, { details: { path: from } });
+  }
   try {
     await removeFolder(to);
     await copyFolder(from, to);
@@ -31,6 +34,8 @@ async function copyFolder(from: string, to: string): Promise<void> {
     if (entry.isDirectory()) await copyFolder(source, target);
     else if (!tableName.test(entry.name) || !(await isShared(source, target))) {
       await copyFile(source, target, constants.COPYFILE_FICLONE);
+      // The original may be read-only.
+      await chmod(target, 0o600);
     }
   }
 }

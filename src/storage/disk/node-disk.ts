@@ -34,8 +34,8 @@ export class NodeDisk implements Disk {
     this.descriptors = descriptors;
   }
 
-  openSync(path: string, options: { create: boolean }): DiskFile {
-    const flags = options.create ? 'wx+' : 'r+';
+  openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile {
+    const flags = options.create ? 'wx+' : options.readOnly === true ? 'r' : 'r+';
     return attempt('open', path, undefined, () => {
       this.uses.assertOpen();
       const open = (): number => fs.openSync(this.full(path), flags, 0o600);

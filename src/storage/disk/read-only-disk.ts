@@ -9,7 +9,8 @@ export function readOnlyDisk(disk: Disk): Disk {
   const refuse = (): never => assert(false, 'a file would be made in a folder that is only read') as never;
   const nothing = (): void => undefined;
   return {
-    openSync: (path, { create }) => (create ? refuse() : readOnlyFile(disk.openSync(path, { create }))),
+    openSync: (path, { create }) =>
+      create ? refuse() : readOnlyFile(disk.openSync(path, { create, readOnly: true })),
     createZeroed: refuse,
     existsSync: (path) => disk.existsSync(path),
     listSync: (directory) => disk.listSync(directory),

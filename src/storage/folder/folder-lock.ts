@@ -4,7 +4,15 @@
 // containers that share the folder, which a socket or a file with a process id would not. Beside it stands
 // the holder's process id, only for the message to whoever comes second; it is never used to decide anything.
 
-import { existsSync, fstatSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import {
+  existsSync,
+  fstatSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Level } from 'level';
 import { KvorumError } from '../../base/errors.js';
@@ -54,6 +62,30 @@ export async function lockDataFolder(
   if (lock === undefined) throw folderInUse(directory, undefined);
   noteHolder(directory);
   return lock;
+}
+
+/**
+ * Takes the same lock without changing the data directory: LevelDB opens an empty store in `scratch`, whose LOCK
+ * is a link to the real one. Resolves with `undefined` if there is no lock file or it cannot be opened for
+ * writing, which fcntl requires. Rejects with `IDENTITY` when the directory is in use.
+ */
+export async function lockForReading(
+  dataDirectory: string,
+  scratch: string,
+): Promise<FolderLock | undefined> {
+  const directory = join(dataDirectory, lockName);
+  const file = join(directory, 'LOCK');
+  if (!existsSync(file)) return undefined;
+  if (isOpenInProcess(file)) throw folderInUse(directory, undefined);
+  try {
+    symlinkSync(realpathSync.native(file), join(scratch, 'LOCK'));
+    const database = await openLock(scratch);
+    return { release: () => database.close() };
+  } catch (error) {
+    const cause = (error as Error).cause as NodeJS.ErrnoException | undefined;
+    if (cause?.code === 'LEVEL_LOCKED') throw folderInUse(directory, error);
+    return undefined;
+  }
 }
 
 /**

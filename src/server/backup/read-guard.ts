@@ -1,0 +1,57 @@
+// Makes sure that no node writes to a data directory while an offline backup reads it, without writing to it.
+
+import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { KvorumError } from '../../base/errors.js';
+import { lockForReading, type FolderLock } from '../../storage/folder/folder-lock.js';
+
+export interface ReadGuard extends FolderLock {
+  /** Rejects with `IDENTITY` if the directory could not be locked and has changed since the guard was set. */
+  verify(): Promise<void>;
+}
+
+/** What a node writes: its JSON files, stores and logs. A backup may be written beside them. */
+const nodeFile = /^(\w+\.json|db(-\d+)?|wal(-\d+)?)$/;
+
+/** Rejects with `IDENTITY` while a node runs on the directory. */
+export async function guardForReading(dataDirectory: string): Promise<ReadGuard> {
+  const lock = await tryLock(dataDirectory);
+  if (lock !== undefined) return { release: () => lock.release(), verify: () => Promise.resolve() };
+  const before = await listFiles(dataDirectory);
+  const verify = async (): Promise<void> => {
+    if ((await listFiles(dataDirectory)) === before) return;
+    throw new KvorumError(
+      'IDENTITY',
+      `the data directory ${dataDirectory} changed while it was read: stop its node first`,
+    );
+  };
+  return { release: () => Promise.resolve(), verify };
+}
+
+async function tryLock(dataDirectory: string): Promise<FolderLock | undefined> {
+  const scratch = await mkdtemp(join(tmpdir(), 'kvorum-lock-')).catch(() => undefined);
+  if (scratch === undefined) return undefined;
+  try {
+    return await lockForReading(dataDirectory, scratch);
+  } finally {
+    // The lock belongs to the open file. Removing the rest at once leaves nothing behind after a kill.
+    await rm(scratch, { recursive: true, force: true }).catch(() => undefined);
+  }
+}
+
+async function listFiles(dataDirectory: string): Promise<string> {
+  const top = (await readdir(dataDirectory, { withFileTypes: true })).filter(({ name }) =>
+    nodeFile.test(name),
+  );
+  const lines: string[] = [];
+  for (const entry of top) {
+    const path = join(dataDirectory, entry.name);
+    const names = entry.isFile() ? [''] : await readdir(path, { recursive: true }).catch(() => ['']);
+    for (const name of names) {
+      const stats = await stat(join(path, name)).catch(() => undefined);
+      lines.push(`${entry.name}/${name} ${stats?.size} ${stats?.mtimeMs}`);
+    }
+  }
+  return lines.sort().join('\n');
+}
