@@ -27,6 +27,7 @@ import { deleteInParts } from './delete-in-parts.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClientEvents } from './engine/env.js';
 import type { EngineAnswers, EngineDone, EngineRequest, RequestKind } from './engine/requests.js';
+import { transactionTooLarge } from './engine/transaction-limits.js';
 import { Entry } from './entry.js';
 import { restAfter } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './kvorum.js';
@@ -34,7 +35,7 @@ import { historyCalls, writeAndLookBack, type Asking } from './history/calls.js'
 import { diff, keyHistory, undo } from './history/history.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
 import { Leases } from './leases/leases.js';
-import { TimedKeys } from './leases/timed-keys.js';
+import { TimedKeys, type TimedWrite } from './leases/timed-keys.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
 import { Listeners } from './listeners.js';
 import type {
@@ -77,16 +78,19 @@ import { getAt, getOf, readAt, readOf } from './read-requests.js';
 import { Recipes } from './recipes/recipes.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
 import { leaderAddressOf, readStatus } from './status.js';
-import { pauseFor, transact, type TransactCalls } from './transactions/transact.js';
+import type { TransactCalls } from './transactions/attempt.js';
+import { transact } from './transactions/transact.js';
+import { ttlsOf, withLeases } from './transactions/ttl-steps.js';
 import type {
   BatchResult,
   IncrementResult,
   Transaction,
   TransactionFunction,
   TransactionResult,
+  TransactResult,
   WriteStep,
 } from './transactions/types.js';
-import { batchOf, outcomeOf, transactionOf, writes } from './transactions/operations.js';
+import { batchOf, getsOf, outcomeOf, transactionOf, writes } from './transactions/operations.js';
 import { Updates } from './update.js';
 import { queryOf } from './watch/arguments.js';
 import { changesAfter, changesPageOf } from './watch/changes-since.js';
@@ -139,7 +143,10 @@ export class KvorumClient implements Kvorum {
       nowMs: () => engine.nowMs(),
       timeoutMs,
     });
-    this.#timedKeys = new TimedKeys(engine, (ttlMs, options) => this.#leases.grantUnkept(ttlMs, options));
+    this.#timedKeys = new TimedKeys(engine, {
+      grant: (ttlMs, timeLeftMs) => this.#leases.grantUnkept(ttlMs, { timeoutMs: timeLeftMs }),
+      renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
+    });
     this.#recipes = new Recipes(this, engine, this.#leases, timeoutMs);
   }
 
@@ -167,6 +174,18 @@ export class KvorumClient implements Kvorum {
     const request = getOf(check.keyOf(key), given);
     const { record, revision } = await this.#ask<'get'>(request, given);
     return { entry: record === undefined ? undefined : new Entry(record), revision };
+  }
+
+  async getMany(
+    keys: readonly BytesLike[],
+    options: ReadOptions = check.noOptions,
+  ): Promise<(Entry | undefined)[]> {
+    const given = check.optionsOf(options, 'getMany');
+    const operation = getsOf(keys);
+    const request = { kind: 'readTransaction', operation, ...readOf(given) } as const;
+    const answer = await this.#call<'readTransaction'>(request, given);
+    if (answer instanceof KvorumError) throw callError(answer, request, 'getMany');
+    return outcomeOf(operation, answer).results.map(({ entry }) => entry);
   }
 
   async update(
@@ -227,24 +246,14 @@ export class KvorumClient implements Kvorum {
   }
 
   async transact<T>(fn: TransactionFunction<T>, options: TransactOptions = check.noOptions): Promise<T> {
-    const given = check.optionsOf(options, 'transact');
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
-    const signal = check.signalOf(given.signal);
-    // The function may ask the cluster for nothing, and the signal be wrong all the same.
-    tryToListen(signal);
-    const attemptsMax = check.attemptsOf(given.attemptsMax);
-    check.guardOf(given.guard);
-    const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
-    const calls: TransactCalls = {
-      nowMs: () => this.#engine.nowMs(),
-      get: (key, revision, timeLeftMs) => this.#ask<'get'>(getAt(key, revision), within(timeLeftMs)),
-      range: (page, revision, timeLeftMs) =>
-        this.#ask<'range'>({ kind: 'range', ...page, ...readAt(revision) }, within(timeLeftMs)),
-      commit: (operation, timeLeftMs) =>
-        this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
-      pause: (time) => pauseFor(this.#engine, Math.min(2 ** time, 200)),
-    };
-    return transact(check.transactionFunctionOf<T>(fn), calls, timeoutMs, attemptsMax);
+    return (await this.#transact(fn, check.optionsOf(options, 'transact'))).result;
+  }
+
+  async transactWithRevision<T>(
+    fn: TransactionFunction<T>,
+    options: TransactOptions = check.noOptions,
+  ): Promise<TransactResult<T>> {
+    return this.#transact(fn, check.optionsOf(options, 'transactWithRevision'));
   }
 
   async txn(transaction: Transaction, options: WriteOptions = check.noOptions): Promise<TransactionResult> {
@@ -526,11 +535,39 @@ export class KvorumClient implements Kvorum {
     };
     if (given.ttlMs === undefined) return put(leaseId, given);
     if (leaseId !== undefined) throw check.invalid('lease and ttlMs exclude each other; give one of them');
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
-    const timed = { ttlMs: check.ttlOf(given.ttlMs), timeoutMs, signal: check.signalOf(given.signal) };
-    return this.#timedKeys.write(operation.key, timed, (under, timeLeftMs) =>
-      put(under, { ...given, timeoutMs: timeLeftMs }),
+    const ttlMs = check.ttlOf(given.ttlMs);
+    return this.#timedKeys.write(
+      this.#timed({ kind: 'write', operation }, [ttlMs], given),
+      (leaseOf, timeLeftMs) => put(leaseOf(ttlMs), { ...given, timeoutMs: timeLeftMs }),
     );
+  }
+
+  /** Checks the options of a write with TTLs, before a lease is granted for it. */
+  #timed(request: EngineRequest, ttlsMs: readonly number[], options: WriteOptions): TimedWrite {
+    check.guardOf(options.guard);
+    return {
+      ttlsMs,
+      timeoutMs: check.timeoutOf(options.timeoutMs, this.#timeoutMs),
+      signal: check.signalOf(options.signal),
+      describe: (error) => callError(error, request),
+    };
+  }
+
+  #transact<T>(fn: TransactionFunction<T>, given: TransactOptions): Promise<TransactResult<T>> {
+    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
+    const signal = check.signalOf(given.signal);
+    const attemptsMax = check.attemptsOf(given.attemptsMax);
+    check.guardOf(given.guard);
+    const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
+    const calls: TransactCalls = {
+      get: (key, revision, timeLeftMs) => this.#ask<'get'>(getAt(key, revision), within(timeLeftMs)),
+      range: (page, revision, timeLeftMs) =>
+        this.#ask<'range'>({ kind: 'range', ...page, ...readAt(revision) }, within(timeLeftMs)),
+      commit: (operation, timeLeftMs) =>
+        this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
+    };
+    const run = check.transactionFunctionOf<T>(fn);
+    return transact(run, this.#engine, calls, { timeoutMs, attemptsMax, signal });
   }
 
   #count(given: CountOptions): Promise<CountAnswer> {
@@ -545,7 +582,22 @@ export class KvorumClient implements Kvorum {
     return written(await this.#callGuarded<'write'>(request, guard, options), request);
   }
 
-  async #commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionAnswer> {
+  #commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionAnswer> {
+    const ttlsMs = ttlsOf(operation);
+    if (ttlsMs.length === 0) return this.#sendTransaction(operation, options);
+    const timed = this.#timed({ kind: 'transaction', operation }, ttlsMs, options);
+    // All lease ids have the same size, so no lease is granted for a transaction that cannot be sent.
+    const tooLarge = transactionTooLarge(
+      withLeases(operation, () => 1),
+      check.guardOf(options.guard),
+    );
+    if (tooLarge !== undefined) return Promise.reject(timed.describe(tooLarge));
+    return this.#timedKeys.write(timed, (leaseOf, timeoutMs) =>
+      this.#sendTransaction(withLeases(operation, leaseOf), { ...options, timeoutMs }),
+    );
+  }
+
+  async #sendTransaction(operation: TransactionOperation, options: WriteOptions): Promise<TransactionAnswer> {
     const plain = { kind: 'transaction', operation } as const;
     const guard = check.guardOf(options.guard);
     if (guard === undefined) return this.#ask<'transaction'>(plain, options);

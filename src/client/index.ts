@@ -122,6 +122,7 @@ export type {
   TransactionFunction,
   TransactionOutcome,
   TransactionResult,
+  TransactResult,
   TransactionScope,
   TransactionStep,
   Wanted,

@@ -53,6 +53,7 @@ import type {
   Transaction,
   TransactionFunction,
   TransactionResult,
+  TransactResult,
   WriteStep,
 } from './transactions/types.js';
 import type { ChangesPage, LiveView, Watch } from './watch/types.js';
@@ -88,6 +89,18 @@ export interface Keys {
    * further keys as they were at the same moment (`revision`) or no earlier (`minRevision`).
    */
   getWithRevision(key: BytesLike, options?: ReadOptions): Promise<GetResult>;
+
+  /**
+   * Reads up to 10,000 keys at one revision, in one round trip. Returns their entries in the order of `keys`,
+   * with `undefined` for each key that does not exist.
+   *
+   * Fails with TOO_LARGE when the keys and values exceed 2 MiB; with UNSUPPORTED below format level 2; and as
+   * `get` does.
+   *
+   * @example
+   * const [from, to] = await kv.getMany(['accounts/ada', 'accounts/grace']);
+   */
+  getMany(keys: readonly BytesLike[], options?: ReadOptions): Promise<(Entry | undefined)[]>;
 
   /**
    * Changes a key by what it holds: reads it, writes what `fn` makes of it unless somebody else was faster,
@@ -147,8 +160,20 @@ export interface Transactions {
    * What `fn` throws ends the call, and nothing is changed. Fails with CONFLICT when others were faster
    * `attemptsMax` times, with the keys and their revisions in `details`; else as `get` and `txn` do. When it
    * is not known whether it took effect it is not run again: the error's outcome is `unknown`.
+   *
+   * Fails with INVALID_ARGUMENT, without committing, if `fn` returns while one of its reads is pending.
+   * `timeoutMs` and `signal` cover all attempts and the time spent in `fn`: once either has ended the call,
+   * nothing more is sent.
    */
   transact<T>(fn: TransactionFunction<T>, options?: TransactOptions): Promise<T>;
+
+  /**
+   * As `transact`, and also returns the revision of the commit.
+   *
+   * @example
+   * const { revision } = await kv.transactWithRevision((scope) => scope.put('orders/7', 'placed'));
+   */
+  transactWithRevision<T>(fn: TransactionFunction<T>, options?: TransactOptions): Promise<TransactResult<T>>;
 
   /**
    * If all compares hold the steps of `success` are done, else those of `failure`: at one revision, exactly

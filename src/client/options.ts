@@ -441,6 +441,7 @@ export const optionNames = {
   }),
   get: namesOf<ReadOptions>(ofRead),
   getWithRevision: namesOf<ReadOptions>(ofRead),
+  getMany: namesOf<ReadOptions>(ofRead),
   update: namesOf<WriteOptions>(ofWrite),
   delete: namesOf<DeleteOptions>({ ifRevision: true, previous: true, ...ofWrite }),
   range: namesOf<RangeOptions>({
@@ -457,7 +458,8 @@ export const optionNames = {
   batch: namesOf<WriteOptions>(ofWrite),
   increment: namesOf<IncrementOptions>({ previous: true, ...ofWrite }),
   transact: namesOf<TransactOptions>({ attemptsMax: true, ...ofWrite }),
-  scopePut: namesOf<Pick<PutOptions, 'lease'>>({ lease: true }),
+  transactWithRevision: namesOf<TransactOptions>({ attemptsMax: true, ...ofWrite }),
+  scopePut: namesOf<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),
   lease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
   keep: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
   grantLease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),

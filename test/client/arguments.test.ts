@@ -18,6 +18,7 @@ import { testCluster } from '../../src/sim/index.js';
 type Kind =
   | 'bytes'
   | 'selection'
+  | 'keys'
   | 'signal'
   | 'count'
   | 'duration'
@@ -96,6 +97,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     },
   },
   get: { given: [['k', 'bytes']], options: ofRead },
+  getMany: { given: [[['k'], 'keys']], options: ofRead },
   getWithRevision: { given: [['k', 'bytes']], options: ofRead },
   update: {
     given: [
@@ -194,6 +196,10 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     options: { parties: 'count', ttlMs: 'other', waitMs: 'count', signal: 'signal' },
   },
   queue: { given: [['l', 'name']], options: { ttlMs: 'other' } },
+  transactWithRevision: {
+    given: [[() => 'done', 'function']],
+    options: { attemptsMax: 'count', ...ofWrite },
+  },
   transact: {
     given: [[() => 'done', 'function']],
     options: { attemptsMax: 'count', ...ofWrite },
@@ -257,7 +263,7 @@ const hostile: readonly (readonly [words: string, value: () => unknown, ...right
   ['a String object', () => new String('text')],
   ['a function', () => () => 'x', 'function'],
   ['an array', () => [1, 2]],
-  ['an empty array', () => []],
+  ['an empty array', () => [], 'keys'],
   ['a sparse array', () => new Array(3)],
   ['an object', () => ({ a: 1 })],
   ['an empty object', () => ({}), 'limits', 'tls', 'options'],

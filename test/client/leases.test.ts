@@ -218,10 +218,10 @@ test('a key with a time of its own goes after it, and never before', () =>
     const wroteAtMs = cluster.now;
     const ttlMs = 10_000;
     await Promise.all(Array.from({ length: 20 }, (_, i) => kv.put(`k${i}`, '', { ttlMs })));
+    // They share one lease, as their rounded deadline is the same.
+    expect(await kv.leases()).toHaveLength(1);
     await cluster.advance(400);
     await kv.put('later', '', { ttlMs });
-    // They share one lease, as they were written at about the same time.
-    expect(await kv.leases()).toHaveLength(1);
     const lifeMs = await lifeOf(kv, cluster, 'later');
     expect(lifeMs).toBeGreaterThanOrEqual(ttlMs - 50);
     expect(cluster.now - wroteAtMs).toBeLessThan(ttlMs * 1.05 + 1_500);

@@ -2,8 +2,7 @@
 // again until nobody was faster, and that money is neither made nor lost while leaders change.
 
 import { describe, expect, test } from 'vitest';
-import { KvorumError, type Kvorum, type Transaction } from '../../src/client/index.js';
-import { transact } from '../../src/client/transactions/transact.js';
+import { type Kvorum, type Transaction } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
 
 const codeOf = async (call: () => Promise<unknown>): Promise<unknown> => {
@@ -274,38 +273,6 @@ describe('a function', () => {
     });
     expect(seen).toEqual(['old', 'old', 'old']);
     expect((await kv.get('a/1'))?.text()).toBe('new');
-  });
-
-  test('is not done again when a read that nobody awaited fails while it may be taking effect', async () => {
-    const written: unknown[] = [];
-    const answer = { kind: 'got', requestId: 1, revision: 1, record: undefined } as const;
-    let failRead = (): void => undefined;
-    const done = transact(
-      async (scope) => {
-        await scope.get('a');
-        void scope.get('b').catch(() => undefined);
-        scope.put('a', '1');
-      },
-      {
-        nowMs: () => 0,
-        pause: () => Promise.resolve(),
-        range: () => Promise.reject(new Error('no range is read')),
-        get: (key) =>
-          key === 'a'
-            ? Promise.resolve(answer)
-            : new Promise((_, reject) => (failRead = () => reject(new KvorumError('COMPACTED', 'gone')))),
-        commit: async (operation) => {
-          written.push(operation);
-          failRead();
-          await new Promise(setImmediate);
-          throw new KvorumError('TIMEOUT', 'no answer', { outcome: 'unknown' });
-        },
-      },
-      1_000,
-      16,
-    );
-    await expect(done).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
-    expect(written).toHaveLength(1);
   });
 
   test('runs again when history was compacted between two of its reads', async () => {

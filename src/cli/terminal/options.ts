@@ -152,7 +152,9 @@ export function parseTtl(text: string): number {
   const milliseconds = millisecondsOf(text);
   if (milliseconds >= storeLimits.leaseTtlMsMin && milliseconds <= storeLimits.leaseTtlMsMax)
     return milliseconds;
-  throw new InvalidArgumentError('It must be a time from 1s to 30d, for example 15s, 5m or 12h.');
+  throw new InvalidArgumentError(
+    'It must be a time from 1s to 30d (1000 .. 2592000000 ms), for example 15s, 5m or 12h.',
+  );
 }
 
 /** NaN for what is not a time. */

@@ -1,124 +1,128 @@
-// Keys that go by themselves some time after they were written (`ttlMs` of a put). Keys that are written at
-// about the same time share a lease that nobody keeps: a put takes one write, where a lease of its own would
-// take two, and a cluster holds more keys than leases. The lease lives longer than is asked for by as much as
-// it is shared for, so that no key goes early.
+// Writes with a `ttlMs`: takes a shared lease for each TTL, waits until the cluster has it, and writes. A write
+// whose shared lease is full or has ended changed nothing, and is retried under another one.
 
-import type { ByteString } from '../../base/bytes.js';
+import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
-import { errorOfKey } from '../call-errors.js';
 import type { ClientEngine } from '../engine/engine.js';
-import { storeLimits } from '../engine/limits.js';
-import type { Moment } from '../engine/liveness.js';
-import type { CallOptions } from '../options.js';
 import { Patience } from '../patience.js';
+import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-leases.js';
 
-interface SharedLease {
-  readonly id: Promise<LeaseId>;
-  readonly asked: Moment;
-  /** Until when `id` may be waited for; `undefined`: it is there. */
-  grantingUntilMs: number | undefined;
-  /** Writes under it so far, each of a key at most. */
-  writes: number;
-}
-
-interface TimedWrite {
-  readonly ttlMs: number;
+export interface TimedWrite {
+  /** The TTL of each key. */
+  readonly ttlsMs: readonly number[];
+  /** For the whole call. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  /** Adds the name of the call to an error that came before the write was sent. */
+  describe(error: KvorumError): KvorumError;
 }
 
-type Write<T> = (leaseId: LeaseId, timeoutMs: number) => Promise<T>;
+type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Promise<T>;
 
-/** Shared for so long, as a part of the time that is asked for. */
-const sharePart = 1 / 20;
-const shareMsMax = 60_000;
-/** Times that are in use at once; the one that came first makes way. */
-const timesMax = 64;
-/** How often a write whose lease was full, or had ended, is done under another one. */
-const triesMax = 5;
-
-/** A lease that nobody keeps. */
-export type GrantUnkept = (ttlMs: number, options: CallOptions) => Promise<LeaseId>;
+/** Retries under another lease, in addition to one for each lease that the write uses. */
+const retriesMax = 10;
 
 export class TimedKeys {
   readonly #engine: ClientEngine;
-  readonly #grant: GrantUnkept;
-  readonly #shared = new Map<number, SharedLease>();
+  readonly #shared: SharedLeases;
 
-  constructor(engine: ClientEngine, grant: GrantUnkept) {
+  constructor(engine: ClientEngine, requests: LeaseRequests) {
     this.#engine = engine;
-    this.#grant = grant;
+    this.#shared = new SharedLeases(engine, requests);
   }
 
-  /** Writes under a lease that ends no earlier than `ttlMs` after the call. `timeoutMs`: for all of it. */
-  async write<T>(key: ByteString, { ttlMs, timeoutMs, signal }: TimedWrite, write: Write<T>): Promise<T> {
+  /** Calls `write` with leases that end no earlier than their TTL after this call. */
+  async write<T>(timed: TimedWrite, write: Write<T>): Promise<T> {
+    const untilMs = this.#engine.nowMs() + timed.timeoutMs;
+    const leftMs = (): number => Math.max(1, Math.ceil(untilMs - this.#engine.nowMs()));
     // The signal ends the wait for a lease, not its grant: others may wait for the same one.
     const patience = new Patience();
+    patience.endWith(timed.signal, abortedError);
+    let retries = 0;
     try {
-      patience.endWith(signal, (cause) => abortedError(key, cause));
-      return await this.#writeUnderLease(ttlMs, timeoutMs, patience, write);
+      for (;;) {
+        if (patience.end !== undefined) throw timed.describe(patience.end);
+        const { byTtl, leases, release } = this.#shared.reserve(timed.ttlsMs, untilMs);
+        try {
+          if (!(await this.#ready(leases, timed, untilMs, patience))) continue;
+          return await write((ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease of a TTL'), leftMs());
+        } catch (error) {
+          const unusable = leases.find(({ id }) => id !== undefined && isAboutLease(error, id));
+          if (unusable !== undefined) this.#shared.discard(unusable);
+          const mayRetry = retries++ < retriesMax + leases.length && this.#engine.nowMs() < untilMs;
+          if (unusable === undefined || !mayRetry) throw error;
+        } finally {
+          release();
+        }
+      }
     } finally {
       patience.close();
     }
   }
 
-  async #writeUnderLease<T>(
-    ttlMs: number,
-    timeoutMs: number,
+  /** False: a lease failed in a way that another one may not, and there is time to try. */
+  async #ready(
+    leases: readonly SharedLease[],
+    timed: TimedWrite,
+    untilMs: number,
     patience: Patience,
-    write: Write<T>,
-  ): Promise<T> {
-    const untilMs = this.#engine.nowMs() + timeoutMs;
-    for (let tries = 1; ; tries++) {
-      const leftMs = (): number => Math.max(1, Math.ceil(untilMs - this.#engine.nowMs()));
-      if (patience.end !== undefined) throw patience.end;
-      const shared = this.#leaseFor(ttlMs, untilMs, leftMs());
-      let isGranted = false;
-      try {
-        const id = await patience.race(shared.id);
-        isGranted = true;
-        return await write(id, leftMs());
-      } catch (error) {
-        const isOfLease = KvorumError.is(error, 'LEASE_LIMIT') || KvorumError.is(error, 'LEASE_NOT_FOUND');
-        if (isGranted ? !isOfLease : error === patience.end) throw error;
-        if (this.#shared.get(ttlMs) === shared) this.#shared.delete(ttlMs);
-        // It may have been granted within the time of a call that had less.
-        const isOver = isGranted ? tries === triesMax : this.#engine.nowMs() >= untilMs || !isLate(error);
-        if (isOver) throw error;
-      }
+  ): Promise<boolean> {
+    // A request that another call has sent may have more time than this call.
+    const cancelTimeout = leases.some(({ pendingUntilMs }) => pendingUntilMs > untilMs)
+      ? this.#waitUntil(untilMs, () => patience.stop(timedOutError(timed.timeoutMs)))
+      : undefined;
+    try {
+      await patience.race(Promise.all(leases.map(({ ready }) => ready)));
+      return true;
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      const mayPass = isLate(error) || error.code === 'LEASE_NOT_FOUND';
+      if (mayPass && patience.end === undefined && this.#engine.nowMs() < untilMs) return false;
+      throw timed.describe(error === patience.end ? error : unsentError(error));
+    } finally {
+      cancelTimeout?.();
     }
   }
 
-  #leaseFor(ttlMs: number, untilMs: number, timeoutMs: number): SharedLease {
-    const shareMs = Math.min(ttlMs * sharePart, shareMsMax, storeLimits.leaseTtlMsMax - ttlMs);
-    const known = this.#shared.get(ttlMs);
-    if (known !== undefined && known.writes < storeLimits.leaseKeysMax) {
-      const isInTime = known.grantingUntilMs === undefined || known.grantingUntilMs <= untilMs;
-      if (isInTime && this.#engine.elapsedMs(known.asked) < shareMs) {
-        known.writes++;
-        return known;
-      }
-    }
-    const shared: SharedLease = {
-      id: this.#grant(ttlMs + Math.floor(shareMs), { timeoutMs }),
-      asked: this.#engine.moment(),
-      grantingUntilMs: untilMs,
-      writes: 1,
+  /** Counts as a waiting caller until `expire` is called, or the function that this returns. */
+  #waitUntil(untilMs: number, expire: () => void): () => void {
+    let isWaiting = true;
+    const end = (): void => {
+      if (isWaiting) this.#engine.endWait();
+      isWaiting = false;
+      alarm.clear();
     };
-    // Whoever awaits it hears that it failed.
-    shared.id.then(() => (shared.grantingUntilMs = undefined)).catch(() => undefined);
-    const first = this.#shared.keys().next().value;
-    this.#shared.delete(ttlMs);
-    if (this.#shared.size >= timesMax && first !== undefined) this.#shared.delete(first);
-    this.#shared.set(ttlMs, shared);
-    return shared;
+    const alarm = this.#engine.alarm(() => {
+      end();
+      expire();
+    });
+    this.#engine.beginWait();
+    alarm.set(untilMs);
+    return end;
   }
 }
 
-function abortedError(key: ByteString, cause: unknown): KvorumError {
-  const error = new KvorumError('ABORTED', 'the call was aborted before it was sent', { cause });
-  return errorOfKey('put', key, error);
+/** The protocol names the lease only in the message. A transaction may also use leases of its caller. */
+function isAboutLease(error: unknown, id: LeaseId): boolean {
+  if (!KvorumError.is(error, 'LEASE_LIMIT') && !KvorumError.is(error, 'LEASE_NOT_FOUND')) return false;
+  return error.outcome === 'none' && error.message.includes(`lease ${id} `);
+}
+
+/** Whatever became of the grant, the write itself was not sent. */
+function unsentError(cause: KvorumError): KvorumError {
+  const details = Object.fromEntries(Object.entries(cause.details).filter(([name]) => name !== 'operation'));
+  const message = `the write was not sent, because it got no lease for its ttlMs (${cause.message})`;
+  return new KvorumError(cause.code, message, { details, cause });
+}
+
+function abortedError(cause: unknown): KvorumError {
+  return new KvorumError('ABORTED', 'the call was aborted before it was sent', { cause });
+}
+
+function timedOutError(timeoutMs: number): KvorumError {
+  const message = `the write was not sent, because it got no lease for its ttlMs within ${timeoutMs} ms`;
+  return new KvorumError('TIMEOUT', message, { details: { timeoutMs } });
 }
 
 /** No answer in time: there may be one later. */

@@ -5,20 +5,22 @@
 import { assertNever } from '../../base/assert.js';
 import { toBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type {
-  Compare,
-  CompareNumber,
-  KeySpan,
-  LeaseId,
-  RangeStep as RangeOperation,
-  Relation,
-  TransactionOperation,
-  TransactionStep as Operation,
+import {
+  kvLimits,
+  type Compare,
+  type CompareNumber,
+  type KeySpan,
+  type RangeStep as RangeOperation,
+  type Relation,
+  type TransactionOperation,
+  type TransactionStep as Operation,
 } from '../../kv/commands.js';
 import type { TransactionAnswer } from '../../wire/clients/answers.js';
 import * as check from '../arguments.js';
+import { depthTooLarge } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
 import { namesOf, type BytesLike } from '../options.js';
+import { expiryOf } from './ttl-steps.js';
 import type {
   AppendStep,
   CompareOptions,
@@ -71,6 +73,7 @@ const stepNames = namesOf<AnyStep>({
   increment: true,
   by: true,
   lease: true,
+  ttlMs: true,
   min: true,
   max: true,
   append: true,
@@ -81,13 +84,13 @@ const stepNames = namesOf<AnyStep>({
 });
 /** Of each step, by the field that says what it is about: the others that it may have. */
 const stepKinds = {
-  put: ['value', 'previous', 'lease'],
+  put: ['value', 'previous', 'lease', 'ttlMs'],
   delete: ['previous'],
   increment: ['by', 'previous'],
   min: ['value', 'previous'],
   max: ['value', 'previous'],
   append: ['value', 'previous'],
-  putStamped: ['value', 'lease'],
+  putStamped: ['value', 'lease', 'ttlMs'],
   get: [],
   range: [],
   transaction: [],
@@ -109,7 +112,10 @@ const relations: readonly Relation[] = ['=', '!=', '<', '>'];
 const numberFields = ['version', 'createRevision', 'modRevision', 'leaseId'] as const;
 
 /** `name`: where it stands, for messages. */
-export function transactionOf(given: Transaction, name = 'the transaction'): TransactionOperation {
+export function transactionOf(given: Transaction, name = 'the transaction', depth = 1): TransactionOperation {
+  // Checked on the way down: a transaction may contain itself.
+  const tooDeep = depthTooLarge(depth);
+  if (tooDeep !== undefined) throw tooDeep;
   const { compare, success, failure } = fields(given, transactionNames, name);
   const compares: Compare[] = [];
   listOf(compare, `compare of ${name}`).forEach((one, at) => {
@@ -118,19 +124,32 @@ export function transactionOf(given: Transaction, name = 'the transaction'): Tra
   return {
     kind: 'transaction',
     compare: compares,
-    success: stepsOf(success, `success`, name),
-    failure: stepsOf(failure, `failure`, name),
+    success: stepsOf(success, `success`, name, depth),
+    failure: stepsOf(failure, `failure`, name, depth),
   };
 }
 
 /** The steps of a batch, which only writes. */
 export function batchOf(given: unknown): TransactionOperation {
-  const success = stepsOf(given, 'steps', 'the batch');
+  const success = stepsOf(given, 'steps', 'the batch', 1);
   if (success.length === 0) throw check.invalid('the batch must have a step');
   for (const step of success) {
     const isWrite = step.kind !== 'get' && step.kind !== 'range' && step.kind !== 'transaction';
     if (!isWrite) throw check.invalid('the steps of a batch write and ask for nothing; txn takes others');
   }
+  return { kind: 'transaction', compare: [], success, failure: [] };
+}
+
+/** The transaction that reads the keys of `getMany`. */
+export function getsOf(keys: unknown): TransactionOperation {
+  if (!check.isArray(keys)) throw check.invalid(`getMany takes an array of keys, not ${check.shown(keys)}`);
+  const [count, max] = [check.look('keys', () => keys.length), kvLimits.commandKeysMax];
+  if (count > max) {
+    const message = `getMany was given ${count} keys, over the limit of ${max}; read them in parts, at one revision`;
+    throw new KvorumError('TOO_LARGE', message, { details: { count, max } });
+  }
+  const given = check.look('keys', () => Array.from(keys));
+  const success = given.map((key, at) => ({ kind: 'get', key: check.keyOf(key, `keys[${at}]`) }) as const);
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
@@ -200,28 +219,28 @@ function isWriting(step: Operation): boolean {
   return step.kind === 'transaction' ? writes(step) : step.kind !== 'get' && step.kind !== 'range';
 }
 
-function stepsOf(given: unknown, branch: string, name: string): Operation[] {
+function stepsOf(given: unknown, branch: string, name: string, depth: number): Operation[] {
   // Not by `flatMap`, which takes as long as all checks of a step.
   const steps: Operation[] = [];
   listOf(given, `${branch} of ${name}`).forEach((step, at) => {
-    steps.push(...stepOf(step, `${branch}[${at}] of ${name}`));
+    steps.push(...stepOf(step, `${branch}[${at}] of ${name}`, depth));
   });
   return steps;
 }
 
-function stepOf(given: unknown, name: string): Operation[] {
+function stepOf(given: unknown, name: string, depth: number): Operation[] {
   const step = fields(given as AnyStep, stepNames, name);
   const kinds = stepKindNames.filter((kind) => step[kind] !== undefined);
   const [kind] = kinds;
   if (kind === undefined || kinds.length > 1) {
     throw check.invalid(`${name} must have one of ${stepKindNames.join(', ')}`);
   }
-  for (const field of ['value', 'previous', 'by', 'lease'] as const) {
+  for (const field of ['value', 'previous', 'by', 'lease', 'ttlMs'] as const) {
     const mayHave = (stepKinds[kind] as readonly string[]).includes(field);
     if (step[field] !== undefined && !mayHave)
       throw check.invalid(`${name} has a ${field}, which no ${kind} has`);
   }
-  const operation = operationOf(step, kind, name);
+  const operation = operationOf(step, kind, name, depth);
   if (!check.flagOf(step.previous, `previous in ${name}`)) return [operation];
   if (operation.kind !== 'put' && operation.kind !== 'delete' && operation.kind !== 'mutate') {
     throw check.invalid(`${name} has previous, which is for a single key`);
@@ -231,12 +250,13 @@ function stepOf(given: unknown, name: string): Operation[] {
   return [before, operation];
 }
 
-function operationOf(step: AnyStep, kind: StepKind, name: string): Operation {
+function operationOf(step: AnyStep, kind: StepKind, name: string, depth: number): Operation {
   const keyOf = (): ByteString => check.keyOf(step[kind], `${kind} in ${name}`);
   switch (kind) {
     case 'put': {
       const put = { kind, key: keyOf(), value: check.valueOf(step.value, `value in ${name}`) };
-      return step.lease === undefined ? put : { ...put, ...leaseOf(step, name) };
+      const expiry = expiryOf(step, name);
+      return expiry === undefined ? put : { ...put, ...expiry };
     }
     case 'get':
       return { kind, key: keyOf() };
@@ -258,9 +278,9 @@ function operationOf(step: AnyStep, kind: StepKind, name: string): Operation {
         operand: check.valueOf(step.value, `value in ${name}`),
       };
     case 'putStamped': {
-      const prefix = check.boundOf(step.putStamped, `${kind} in ${name}`);
+      const prefix = stampedPrefixOf(step.putStamped, `${kind} in ${name}`);
       const value = check.valueOf(step.value, `value in ${name}`);
-      return { kind, prefix, value, ...leaseOf(step, name) };
+      return { kind, prefix, value, ...expiryOf(step, name) };
     }
     case 'delete':
       if (check.isKey(step.delete)) return { kind, key: keyOf() };
@@ -268,15 +288,19 @@ function operationOf(step: AnyStep, kind: StepKind, name: string): Operation {
     case 'range':
       return { kind, ...rangeStepOf(step.range as RangeStep['range'], `range in ${name}`) };
     case 'transaction':
-      return transactionOf(step.transaction as Transaction, `transaction in ${name}`);
+      return transactionOf(step.transaction as Transaction, `transaction in ${name}`, depth + 1);
     default:
       return assertNever(kind);
   }
 }
 
-function leaseOf({ lease }: AnyStep, name: string): { readonly leaseId?: LeaseId } {
-  const leaseId = check.leaseIdOf(lease, `lease in ${name}`);
-  return leaseId === undefined ? {} : { leaseId };
+function stampedPrefixOf(given: unknown, name: string): ByteString {
+  const prefix = check.boundOf(given, name);
+  const bytesMax = kvLimits.keyBytesMax - kvLimits.stampBytes;
+  if (prefix.length <= bytesMax) return prefix;
+  throw new KvorumError('TOO_LARGE', `${name} has ${prefix.length} bytes, its limit is ${bytesMax}`, {
+    details: { bytes: prefix.length, bytesMax },
+  });
 }
 
 /** A number as the store keeps it: text. */

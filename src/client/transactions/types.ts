@@ -27,13 +27,18 @@ export interface CompareOptions extends CompareFields, RangeSelection {
   readonly key?: BytesLike | undefined;
 }
 
-/** What is written under a lease. */
+/** What is written under a lease, or with a TTL. */
 export interface LeasedStep {
   /**
    * The key is deleted when this lease ends. When it has ended already, the transaction fails with
    * LEASE_NOT_FOUND; with DENIED when somebody else was granted it. Default: none, also if the key had one.
    */
   readonly lease?: LeaseLike | undefined;
+  /**
+   * The key is deleted this long after the write, as with `put`. 1,000 .. 2,592,000,000 (30 days). Not together
+   * with `lease`. Default: the key does not expire.
+   */
+  readonly ttlMs?: number | undefined;
 }
 
 export interface PutStep extends LeasedStep {
@@ -167,6 +172,16 @@ export interface BatchResult {
   readonly revision: Revision;
   /** Keys deleted, by all deletes together. */
   readonly deleted: number;
+}
+
+export interface TransactResult<T> {
+  /** What the function returned in the attempt that committed. */
+  readonly result: T;
+  /**
+   * The store's revision after the commit, which is the `modRevision` of every key that it put. If the function
+   * only read, the revision that it read; 0 if it did neither.
+   */
+  readonly revision: Revision;
 }
 
 /** What the function of a transaction reads and writes with. All reads are of one revision. */

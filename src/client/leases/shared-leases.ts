@@ -1,0 +1,164 @@
+// The leases under keys with a `ttlMs`. A key's deadline is rounded up to a multiple of a step, a power of two
+// below a twentieth of its TTL, and keys with the same step and deadline share a lease. There are 22 steps and at
+// most 44 future deadlines for each, so a client has fewer than 1,000 leases that are not full.
+
+import type { LeaseId } from '../../kv/commands.js';
+import type { ClientEngine } from '../engine/engine.js';
+import { storeLimits } from '../engine/limits.js';
+import type { Moment } from '../engine/liveness.js';
+
+export interface LeaseRequests {
+  /** Grants a lease that this client does not keep alive. */
+  grant(ttlMs: number, timeoutMs: number): Promise<LeaseId>;
+  /** Restarts the TTL of a lease. Fails with LEASE_NOT_FOUND if it has ended. */
+  renew(id: LeaseId, timeoutMs: number): Promise<void>;
+}
+
+export interface SharedLease {
+  readonly bucket: Bucket;
+  readonly ttlMs: number;
+  readonly granted: Promise<LeaseId>;
+  /** Known once the grant has succeeded. */
+  id: LeaseId | undefined;
+  /** Its latest grant or renewal. */
+  ready: Promise<unknown>;
+  /** Once `ready` has resolved, the lease lives at least `ttlMs` from this moment. */
+  since: Moment;
+  /** When `ready` times out; 0 once it has resolved. */
+  pendingUntilMs: number;
+  /** Keys of writes in flight. Finished writes do not count: they may have overwritten or deleted others. */
+  reserved: number;
+}
+
+/** The keys that may share a lease. */
+interface Bucket {
+  readonly name: string;
+  /** No key falls into the bucket after this time. */
+  readonly endMs: number;
+  /** The TTL of a lease that is granted at this moment. */
+  readonly leaseTtlMs: number;
+  /** Its deadline is beyond the longest TTL of a lease, so its lease is renewed for later keys. */
+  readonly isRenewed: boolean;
+}
+
+export interface Reservation {
+  readonly byTtl: ReadonlyMap<number, SharedLease>;
+  /** Each of them once. */
+  readonly leases: readonly SharedLease[];
+  release(): void;
+}
+
+/** How long a renewed lease takes new keys: 9.3 hours. With one step that is below a twentieth of 29 days. */
+const renewedForMs = 2 ** 25;
+
+export class SharedLeases {
+  readonly #engine: ClientEngine;
+  readonly #requests: LeaseRequests;
+  readonly #byBucket = new Map<string, SharedLease[]>();
+
+  constructor(engine: ClientEngine, requests: LeaseRequests) {
+    this.#engine = engine;
+    this.#requests = requests;
+  }
+
+  /** Leases for keys with these TTLs. What has to be granted or renewed is requested until `untilMs`. */
+  reserve(ttlsMs: readonly number[], untilMs: number): Reservation {
+    const now = this.#engine.moment();
+    const groups = new Map<string, { readonly bucket: Bucket; readonly ttlsMs: number[] }>();
+    for (const ttlMs of ttlsMs) {
+      const bucket = bucketOf(ttlMs, now.nowMs);
+      const group = groups.get(bucket.name) ?? { bucket, ttlsMs: [] };
+      group.ttlsMs.push(ttlMs);
+      groups.set(bucket.name, group);
+    }
+    const byTtl = new Map<number, SharedLease>();
+    const keysByLease = new Map<SharedLease, number>();
+    for (const group of groups.values()) {
+      const keys = group.ttlsMs.length;
+      const lease = this.#leaseFor(group.bucket, Math.max(...group.ttlsMs), keys, now, untilMs);
+      lease.reserved += keys;
+      keysByLease.set(lease, keys);
+      for (const ttlMs of group.ttlsMs) byTtl.set(ttlMs, lease);
+    }
+    const release = (): void => {
+      for (const [lease, keys] of keysByLease) lease.reserved -= keys;
+    };
+    return { byTtl, leases: [...keysByLease.keys()], release };
+  }
+
+  /** The lease is full or has ended: no further key gets it. */
+  discard(lease: SharedLease): void {
+    const { name } = lease.bucket;
+    const others = this.#byBucket.get(name)?.filter((other) => other !== lease) ?? [];
+    if (others.length === 0) this.#byBucket.delete(name);
+    else this.#byBucket.set(name, others);
+  }
+
+  #leaseFor(bucket: Bucket, ttlMs: number, keys: number, now: Moment, untilMs: number): SharedLease {
+    for (const lease of this.#byBucket.get(bucket.name) ?? []) {
+      if (lease.reserved + keys > storeLimits.leaseKeysMax) continue;
+      // Whole milliseconds, so that a burst of writes needs few renewals.
+      const elapsedMs = Math.floor(this.#engine.elapsedMs(lease.since));
+      if (lease.ttlMs - elapsedMs >= ttlMs) return lease;
+      if (bucket.isRenewed) return this.#renew(lease, now, untilMs);
+      // The machine was suspended, and the clock of the buckets stood still meanwhile.
+      this.discard(lease);
+    }
+    return this.#grant(bucket, now, untilMs);
+  }
+
+  #grant(bucket: Bucket, now: Moment, untilMs: number): SharedLease {
+    for (const [name, [first]] of this.#byBucket) {
+      if (first === undefined || first.bucket.endMs < now.nowMs) this.#byBucket.delete(name);
+    }
+    const ttlMs = bucket.leaseTtlMs;
+    const granted = this.#requests.grant(ttlMs, this.#leftMs(untilMs)).then((id) => (lease.id = id));
+    const lease: SharedLease = {
+      bucket,
+      ttlMs,
+      granted,
+      id: undefined,
+      ready: granted,
+      since: now,
+      pendingUntilMs: untilMs,
+      reserved: 0,
+    };
+    this.#byBucket.set(bucket.name, [...(this.#byBucket.get(bucket.name) ?? []), lease]);
+    this.#follow(lease);
+    return lease;
+  }
+
+  #renew(lease: SharedLease, now: Moment, untilMs: number): SharedLease {
+    lease.ready = lease.granted.then((id) => this.#requests.renew(id, this.#leftMs(untilMs)));
+    lease.since = now;
+    lease.pendingUntilMs = Math.max(lease.pendingUntilMs, untilMs);
+    this.#follow(lease);
+    return lease;
+  }
+
+  /** Runs before the writes that wait for the lease, so that they retry with another one if it fails. */
+  #follow(lease: SharedLease): void {
+    const { ready } = lease;
+    ready.then(
+      () => {
+        if (lease.ready === ready) lease.pendingUntilMs = 0;
+      },
+      () => this.discard(lease),
+    );
+  }
+
+  #leftMs(untilMs: number): number {
+    return Math.max(1, Math.ceil(untilMs - this.#engine.nowMs()));
+  }
+}
+
+function bucketOf(ttlMs: number, nowMs: number): Bucket {
+  const { leaseTtlMsMax } = storeLimits;
+  const stepMs = 2 ** Math.floor(Math.log2(ttlMs / 21));
+  const endMs = Math.ceil((nowMs + ttlMs) / stepMs) * stepMs;
+  // A margin for the cluster's clock, which may run a little faster than this one.
+  const leaseTtlMs = Math.ceil(endMs - nowMs + stepMs / 64);
+  if (leaseTtlMs <= leaseTtlMsMax) return { name: `${stepMs}/${endMs}`, endMs, leaseTtlMs, isRenewed: false };
+  const periodEndMs = (Math.floor(nowMs / renewedForMs) + 1) * renewedForMs;
+  return { name: `renewed/${periodEndMs}`, endMs: periodEndMs, leaseTtlMs: leaseTtlMsMax, isRenewed: true };
+}

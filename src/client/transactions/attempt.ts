@@ -1,0 +1,329 @@
+// One run of a transaction's function. Reads see one revision; writes are buffered, and committed together if
+// nothing that was read has changed. It commits only if the function and all of its reads have finished.
+
+import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import type {
+  Compare,
+  KeyRecord,
+  KeySpan,
+  RangeStep as RangeOperation,
+  Revision,
+  TransactionOperation,
+} from '../../kv/commands.js';
+import type { GetAnswer, RangeAnswer, TransactionAnswer } from '../../wire/clients/answers.js';
+import * as check from '../arguments.js';
+import { shownKey } from '../call-errors.js';
+import type { ClientEngine } from '../engine/engine.js';
+import { storeLimits } from '../engine/limits.js';
+import { transactionTooLarge } from '../engine/transaction-limits.js';
+import { Entry } from '../entry.js';
+import type { BytesLike } from '../options.js';
+import type { Patience } from '../patience.js';
+import { askRevisions, namedKeysMax, revisionOf } from './changed-keys.js';
+import { rangeStepOf } from './operations.js';
+import { expiryOf, type Expiry } from './ttl-steps.js';
+import type { LeasedStep, RangeStep, TransactionFunction, TransactionScope } from './types.js';
+
+/** The requests of a transaction. `timeoutMs` is the time that it has left. */
+export interface TransactCalls {
+  /** `revision` 0: the newest there is. */
+  get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetAnswer>;
+  range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeAnswer>;
+  commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionAnswer>;
+}
+
+type PageQuery = Omit<RangeOperation, 'kind'>;
+
+/** What the attempts of one call share. */
+interface Call {
+  readonly engine: ClientEngine;
+  readonly calls: TransactCalls;
+  /** Ends with the signal, the deadline or the client. */
+  readonly patience: Patience;
+  readonly deadlineMs: number;
+  timedOut(): KvorumError;
+}
+
+/** A key that is not what it was when it was read. */
+export interface Changed {
+  readonly key: string;
+  readonly readRevision: Revision;
+  /** 0: it does not exist any more. */
+  readonly revision: Revision;
+}
+
+/** The revision of a commit, or the keys that prevented it, as far as they are known. */
+interface Commit {
+  readonly revision?: Revision;
+  readonly changed?: readonly Changed[];
+}
+
+/**
+ * `returned`: the function has returned, and promise callbacks that it left behind may still run. `finished`:
+ * the attempt may commit. `failed`: it never will. `unawaited`: failed, because of work that nothing awaits.
+ */
+type State = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited';
+
+export class Attempt implements TransactionScope {
+  private readonly call: Call;
+  /** What everything is read at; known once the first read is answered. */
+  private pinned: Revision | undefined;
+  /** The modRevision of each key as it was read; 0: it did not exist. */
+  private readonly keysRead = new Map<ByteString, Revision>();
+  private readonly spansRead: KeySpan[] = [];
+  /** `undefined`: deleted. */
+  private readonly written = new Map<ByteString, Uint8Array | undefined>();
+  /** The lease or TTL of each key that is written with one. */
+  private readonly expiries = new Map<ByteString, Expiry>();
+  private state: State = 'running';
+  private pendingReads = 0;
+  private isExpired = false;
+  /** History was compacted beyond the revision that is read: nothing more is known of it. */
+  private isOvertaken = false;
+
+  constructor(call: Call) {
+    this.call = call;
+  }
+
+  get isReading(): boolean {
+    return this.pendingReads > 0;
+  }
+
+  /** The deadline has passed: the call ends as soon as a pending read does. */
+  expireWithNextRead(): void {
+    this.isExpired = true;
+  }
+
+  /** `undefined`: what it reads is known no more, so that it has to begin again. */
+  async run<T>(fn: TransactionFunction<T>, isLast: boolean): Promise<{ readonly result: T } | undefined> {
+    let result: T;
+    try {
+      this.timeLeftMs();
+      result = await this.call.patience.race(Promise.resolve(fn(this)));
+    } catch (error) {
+      this.state = 'failed';
+      if (isLast || !this.isOvertaken) throw error;
+      return undefined;
+    }
+    this.state = this.isReading ? 'unawaited' : 'returned';
+    // A read may have finished just now, with the write that depends on it a few promise callbacks away.
+    await nextTick(this.call.engine);
+    if (this.isUnawaited) throw unawaitedError();
+    this.state = this.isOvertaken ? 'failed' : 'finished';
+    return this.isOvertaken ? undefined : { result };
+  }
+
+  get(key: BytesLike): Promise<Entry | undefined> {
+    return this.track(() => this.getEntry(key));
+  }
+
+  range(selection: RangeStep['range'] = {}): Promise<Entry[]> {
+    return this.track(() => this.getEntries(selection));
+  }
+
+  /**
+   * In an `unawaited` attempt a read that is new or fails never settles: the call has reported the mistake, and
+   * a rejection that nothing handles would end the process.
+   */
+  private async track<T>(read: () => Promise<T>): Promise<T> {
+    this.noteUse();
+    if (this.isUnawaited) return never();
+    if (this.state === 'failed') throw this.call.patience.end ?? scopeClosedError();
+    let failure: unknown;
+    this.pendingReads++;
+    try {
+      return await read();
+    } catch (error) {
+      failure = error;
+      if (this.isUnawaited) return never();
+      throw error;
+    } finally {
+      this.pendingReads--;
+      if (this.isExpired) this.call.patience.stop(isLate(failure) ? failure : this.call.timedOut());
+    }
+  }
+
+  private get isUnawaited(): boolean {
+    return this.state === 'unawaited';
+  }
+
+  private async getEntry(key: BytesLike): Promise<Entry | undefined> {
+    const place = check.keyOf(key);
+    const isWritten = this.written.has(place);
+    const value = this.written.get(place);
+    const record = await this.read(place);
+    if (!isWritten) return record === undefined ? undefined : new Entry(record);
+    return value === undefined ? undefined : pending(place, value, record);
+  }
+
+  private async getEntries(selection: RangeStep['range']): Promise<Entry[]> {
+    const { start, end, limit, reverse, keysOnly } = rangeStepOf(selection, 'the range');
+    const written = new Map(this.written);
+    const own = [...written].filter(([key]) => key >= start && (end === undefined || key < end));
+    const deleted = own.filter(([, value]) => value === undefined);
+    const wanted = Math.min(limit + deleted.length, Number.MAX_SAFE_INTEGER);
+    const records = await this.readSpan({ start, end, limit: wanted, reverse, keysOnly });
+    const entries = records.filter(({ key }) => !written.has(key)).map((record) => new Entry(record));
+    for (const [key, value] of own) {
+      const before = records.find((record) => record.key === key);
+      if (value !== undefined) entries.push(pending(key, keysOnly ? value.subarray(0, 0) : value, before));
+    }
+    if (own.length > 0) entries.sort((a, b) => (Buffer.compare(a.key, b.key) < 0 === reverse ? 1 : -1));
+    return entries.slice(0, limit);
+  }
+
+  put(key: BytesLike, value: BytesLike, options: LeasedStep = check.noOptions): void {
+    this.noteUse();
+    const place = check.keyOf(key);
+    const expiry = expiryOf(check.optionsOf(options, 'scopePut'));
+    this.written.set(place, check.valueOf(value));
+    if (expiry === undefined) this.expiries.delete(place);
+    else this.expiries.set(place, expiry);
+  }
+
+  delete(key: BytesLike): void {
+    this.noteUse();
+    this.written.set(check.keyOf(key), undefined);
+  }
+
+  /** `isLast`: a conflict is reported to the caller, so the commit asks which keys have changed. */
+  async commit(isLast: boolean): Promise<Commit> {
+    const timeLeftMs = this.timeLeftMs();
+    // What only read saw one moment, and nothing has to hold any longer.
+    if (this.written.size === 0) return { revision: this.pinned ?? 0 };
+    const compare: Compare[] = [];
+    for (const [of, number] of this.keysRead)
+      compare.push({ kind: 'modRevision', of, relation: '=', number });
+    const since = this.pinned ?? 0;
+    for (const of of this.spansRead) compare.push({ kind: 'unchanged', of, since });
+    const success = [...this.written].map(([key, value]) => {
+      if (value === undefined) return { kind: 'delete', key } as const;
+      return { kind: 'put', key, value, ...this.expiries.get(key) } as const;
+    });
+    const plain = { kind: 'transaction', compare, success, failure: [] } as const;
+    const candidates = isLast ? [...this.keysRead].slice(0, namedKeysMax) : [];
+    const asking = { ...plain, failure: askRevisions(candidates.map(([key]) => key)) };
+    // Naming the keys must not push the transaction over a limit.
+    const named = candidates.length > 0 && transactionTooLarge(asking) === undefined ? candidates : [];
+    const answer = await this.call.calls.commit(named.length > 0 ? asking : plain, timeLeftMs);
+    if (answer.path.charCodeAt(0) === 1) return { revision: answer.revision };
+    this.state = 'failed';
+    const changed = named.flatMap(([key, readRevision], at) => {
+      const revision = revisionOf(answer, at);
+      return revision === readRevision ? [] : [{ key: shownKey(key), readRevision, revision }];
+    });
+    return { changed };
+  }
+
+  private async read(key: ByteString): Promise<KeyRecord | undefined> {
+    const answer = await this.atPinned(
+      (revision) => this.call.calls.get(key, revision, this.timeLeftMs()),
+      ({ revision, record }, pinned) =>
+        revision > pinned && record !== undefined && record.modRevision <= pinned,
+    );
+    const record = answer?.record;
+    this.keysRead.set(key, record?.modRevision ?? 0);
+    return record;
+  }
+
+  private async readSpan(query: PageQuery): Promise<KeyRecord[]> {
+    const records: KeyRecord[] = [];
+    let { start, end } = query;
+    for (;;) {
+      const left = { ...query, start, end, limit: query.limit - records.length };
+      const page = await this.atPinned((revision) =>
+        this.call.calls.range(left, revision, this.timeLeftMs()),
+      );
+      for (const record of page?.records ?? []) records.push(record);
+      const last = records.at(-1)?.key;
+      const isWhole = page?.more !== true || last === undefined;
+      if (records.length > storeLimits.transactionSinceMax) {
+        const fact = `a transaction can read ${storeLimits.transactionSinceMax} keys of a range`;
+        const message = `${fact}; give a limit`;
+        throw new KvorumError('TOO_LARGE', message);
+      }
+      if (isWhole || records.length >= query.limit) {
+        // Behind the last one that was seen, others may write what they want.
+        if (isWhole) this.spansRead.push({ start: query.start, end: query.end });
+        else if (query.reverse) this.spansRead.push({ start: last, end: query.end });
+        else this.spansRead.push({ start: query.start, end: `${last}\x00` });
+        return records;
+      }
+      if (query.reverse) end = last;
+      else start = `${last}\x00`;
+    }
+  }
+
+  /**
+   * The first answer tells the revision of all reads. Those that were asked meanwhile count when they would
+   * have been the same there. `undefined`: that was before the first write, when there was nothing, and the
+   * cluster would take it for the newest.
+   */
+  private async atPinned<Answer extends { readonly revision: Revision }>(
+    read: (revision: Revision) => Promise<Answer>,
+    isAsOf: (answer: Answer, revision: Revision) => boolean = () => false,
+  ): Promise<Answer | undefined> {
+    if (this.pinned === undefined) {
+      const answer = await read(0);
+      this.pinned ??= answer.revision;
+      if (answer.revision === this.pinned || isAsOf(answer, this.pinned)) return answer;
+    }
+    if (this.pinned === 0) return undefined;
+    try {
+      return await read(this.pinned);
+    } catch (error) {
+      this.isOvertaken ||= KvorumError.is(error, 'COMPACTED');
+      throw error;
+    }
+  }
+
+  /** Throws if the call has ended. It reads the clock because a busy function delays the deadline's timer. */
+  private timeLeftMs(): number {
+    const { engine, patience, deadlineMs } = this.call;
+    const leftMs = deadlineMs - engine.nowMs();
+    if (leftMs <= 0) patience.stop(this.call.timedOut());
+    if (patience.end !== undefined) throw patience.end;
+    return Math.max(1, leftMs);
+  }
+
+  /** Use of the scope after the function has returned fails the attempt, or throws if that is too late. */
+  private noteUse(): void {
+    if (this.state === 'returned') this.state = 'unawaited';
+    if (this.state === 'finished') throw scopeClosedError();
+  }
+}
+
+function nextTick(engine: ClientEngine): Promise<void> {
+  return new Promise((resolve) => {
+    engine.beginWait();
+    engine.defer(() => {
+      engine.endWait();
+      resolve();
+    });
+  });
+}
+
+function never(): Promise<never> {
+  return new Promise(() => undefined);
+}
+
+function isLate(error: unknown): error is KvorumError {
+  return KvorumError.is(error) && ['TIMEOUT', 'UNAVAILABLE', 'OVERLOADED'].includes(error.code);
+}
+
+function unawaitedError(): KvorumError {
+  const message =
+    'transact: the function returned while it was still reading or writing; await every call that uses its scope; nothing was changed';
+  return new KvorumError('INVALID_ARGUMENT', message, { details: { operation: 'transact' } });
+}
+
+function scopeClosedError(): KvorumError {
+  return check.invalid('the function of this transaction has returned: await all that it does');
+}
+
+/** An entry that the transaction will write: it has no revision yet. */
+function pending(key: ByteString, value: Uint8Array, before: KeyRecord | undefined): Entry {
+  const { createRevision = 0, version = 0 } = before ?? {};
+  return new Entry({ key, value, createRevision, modRevision: 0, version: version + 1, leaseId: 0 });
+}

@@ -1,0 +1,50 @@
+// Steps with a `ttlMs`. The protocol knows only leases, so such a step carries its TTL until the transaction is
+// sent, and then gets a shared lease in its place.
+
+import type { LeaseId, TransactionOperation, TransactionStep } from '../../kv/commands.js';
+import * as check from '../arguments.js';
+import type { LeasedStep } from './types.js';
+
+/** What ends a key's life. */
+export type Expiry = { readonly leaseId: LeaseId } | { readonly ttlMs: number };
+
+/** `step`: where the options stand, for messages. */
+export function expiryOf({ lease, ttlMs }: LeasedStep, step?: string): Expiry | undefined {
+  if (lease === undefined && ttlMs === undefined) return undefined;
+  const where = step === undefined ? '' : ` in ${step}`;
+  const leaseId = check.leaseIdOf(lease, `lease${where}`);
+  if (leaseId === undefined) return { ttlMs: check.ttlOf(ttlMs, `ttlMs${where}`) };
+  if (ttlMs === undefined) return { leaseId };
+  throw check.invalid(`lease and ttlMs${where} exclude each other; give one of them`);
+}
+
+/** The TTL of each step that has one, in both branches and in nested transactions. */
+export function ttlsOf({ success, failure }: TransactionOperation, found: number[] = []): number[] {
+  for (const steps of [success, failure]) {
+    for (const step of steps) {
+      if (step.kind === 'transaction') ttlsOf(step, found);
+      else if (hasTtl(step)) found.push(step.ttlMs);
+    }
+  }
+  return found;
+}
+
+/** A copy in which every step with a TTL has the lease that `leaseOf` returns for it. */
+export function withLeases(
+  operation: TransactionOperation,
+  leaseOf: (ttlMs: number) => LeaseId,
+): TransactionOperation {
+  const leased = (step: TransactionStep): TransactionStep => {
+    if (step.kind === 'transaction') return withLeases(step, leaseOf);
+    if (!hasTtl(step)) return step;
+    const { ttlMs, ...rest } = step;
+    return { ...rest, leaseId: leaseOf(ttlMs) };
+  };
+  return { ...operation, success: operation.success.map(leased), failure: operation.failure.map(leased) };
+}
+
+type TtlStep = Extract<TransactionStep, { kind: 'put' | 'putStamped' }> & { readonly ttlMs: number };
+
+function hasTtl(step: TransactionStep): step is TtlStep {
+  return 'ttlMs' in step;
+}
