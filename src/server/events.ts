@@ -111,6 +111,8 @@ type DamageEvent =
   | { readonly kind: 'repairImpossible'; readonly damaged: readonly NodeId[] }
   /** All others were heard: what is damaged is replaced from here on. */
   | { readonly kind: 'repairBegins'; readonly what: Damage['what']; readonly term: Term }
+  | { readonly kind: 'storeRebuildStarted'; readonly store: string; readonly bytes: number }
+  | { readonly kind: 'storeRebuilt'; readonly store: string; readonly tookMs: Millis }
   | { readonly kind: 'repairHasNoRoom'; readonly error: string; readonly againMs: Millis }
   | {
       readonly kind: 'catchingUp';

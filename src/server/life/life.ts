@@ -138,10 +138,11 @@ export class Life {
     const { memberIds } = view;
     const own = { nodeId, instanceId: folder.instanceId, incarnation, formatLevelMax, memberIds };
     removeUnusedStores(this.env, this.disk.stores, folder.current, () => {
-      openPair(this.disk, folder, (error, found) => {
+      openPair(this.disk, folder, (error, found, current) => {
         if (found === undefined) throw error ?? new KvorumError('INTERNAL', 'nothing was opened');
         if (this.replacements.isEnding) return;
-        this.begin(own, folder, found);
+        this.now = { kind: 'opening', current };
+        this.begin(own, { ...folder, current }, found);
         opened();
       });
     });

@@ -4,6 +4,7 @@
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { appliedKey } from '../../kv/records/schema.js';
 import { StateMachine } from '../../kv/state-machine.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
@@ -11,6 +12,7 @@ import { stagingStoreName, type Current } from '../../storage/folder/current.js'
 import { damageOf, type Damage } from '../../storage/folder/damage.js';
 import type { ServerEnv } from '../events.js';
 import { openFolderLog, type BootOptions, type Folder, type OpenedLog } from './boot.js';
+import { rebuildStore } from './store-rebuild.js';
 
 /** A store and what it is the state of. */
 export interface OpenedStore {
@@ -29,24 +31,40 @@ export type OpenedFolder =
   | { readonly kind: 'damaged'; readonly damage: Damage; readonly opened: OpenedStore | undefined };
 
 /**
- * Opens store and log of a folder. `done` gets what is wrong if it is not damage. What is thrown by `done`
+ * Opens store and log of a folder. A store that an older release has opened is rebuilt first, under another
+ * name: `done` gets what is in use then. `done` gets what is wrong if it is not damage. What is thrown by `done`
  * is not caught.
  */
 export function openPair(
   options: PairOptions,
   folder: Folder,
-  done: (error: Error | undefined, opened: OpenedFolder | undefined) => void,
+  done: (error: Error | undefined, opened: OpenedFolder | undefined, current: Current) => void,
 ): void {
   const { current, damage } = folder;
+  const finish = (error: Error | undefined, opened: OpenedFolder | undefined): void =>
+    done(error, opened, current);
   if (damage?.what === 'store') {
-    done(undefined, { kind: 'damaged', damage, opened: undefined });
+    finish(undefined, { kind: 'damaged', damage, opened: undefined });
     return;
   }
-  openStore(options, current.store, (error, opened) => {
-    if (opened === undefined) settleFailure(error, current, undefined, done);
-    else if (damage !== undefined) done(undefined, { kind: 'damaged', damage, opened });
-    else openLogOf(options, folder, opened, done);
+  const loaded = (error: Error | undefined, opened: OpenedStore | undefined): void => {
+    if (opened === undefined) settleFailure(error, current, undefined, finish);
+    else if (damage !== undefined) finish(undefined, { kind: 'damaged', damage, opened });
+    else openLogOf(options, folder, opened, finish);
+  };
+  options.stores.open(current.store, (openError, store) => {
+    if (store === undefined) return loaded(openError ?? notOpened(current.store), undefined);
+    if (!mustRebuild(folder, store)) return loadStore(options, store, loaded);
+    rebuildStore(options, current, store, (error, rebuilt) => {
+      if (rebuilt === undefined) loaded(error, undefined);
+      else openPair(options, { ...folder, current: rebuilt }, done);
+    });
   });
+}
+
+/** Only a member that has applied entries can have written to its store while a snapshot was open. */
+function mustRebuild({ record }: Folder, store: OpenStore): boolean {
+  return store.needsRebuild === true && record?.state === 'formed' && store.getSync(appliedKey) !== undefined;
 }
 
 /**
@@ -54,21 +72,30 @@ export function openPair(
  * level above the software's.
  */
 export function openStore(
-  { stores, software, config }: Pick<PairOptions, 'stores' | 'software' | 'config'>,
+  options: Pick<PairOptions, 'stores' | 'software' | 'config'>,
   name: string,
   done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
 ): void {
-  stores.open(name, (openError, store) => {
-    if (store === undefined) {
-      done(openError ?? new KvorumError('INTERNAL', `the store ${name} was not opened`), undefined);
-      return;
-    }
-    const stateMachine = new StateMachine(store, software, tableKinds, config.store.cacheBytesMax);
-    stateMachine.load((loadError) => {
-      if (loadError === undefined) done(undefined, { store, stateMachine });
-      else store.close(() => done(loadError, undefined));
-    });
+  options.stores.open(name, (openError, store) => {
+    if (store === undefined) done(openError ?? notOpened(name), undefined);
+    else loadStore(options, store, done);
   });
+}
+
+function loadStore(
+  { software, config }: Pick<PairOptions, 'software' | 'config'>,
+  store: OpenStore,
+  done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
+): void {
+  const stateMachine = new StateMachine(store, software, tableKinds, config.store.cacheBytesMax);
+  stateMachine.load((loadError) => {
+    if (loadError === undefined) done(undefined, { store, stateMachine });
+    else store.close(() => done(loadError, undefined));
+  });
+}
+
+function notOpened(name: string): KvorumError {
+  return new KvorumError('INTERNAL', `the store ${name} was not opened`);
 }
 
 /**

@@ -175,6 +175,17 @@ const eventLines = {
     },
     fields: ({ term }) => ({ term }),
   },
+  storeRebuildStarted: {
+    level: 'warn',
+    text: ({ store, bytes }) =>
+      `the store ${store} was opened by an older release: rebuilding and verifying it before the node starts, which needs up to ${bytes} bytes of free disk`,
+    fields: ({ store, bytes }) => ({ store, bytes }),
+  },
+  storeRebuilt: {
+    level: 'info',
+    text: ({ store, tookMs }) => `the store was rebuilt as ${store} and verified in ${tookMs} ms`,
+    fields: ({ store, tookMs }) => ({ store, tookMs }),
+  },
   repairHasNoRoom: {
     level: 'error',
     text: ({ error, againMs }) => {

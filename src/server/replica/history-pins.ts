@@ -82,7 +82,7 @@ function expiryOf(isDiskLow: boolean, idleMs: Millis, delayMs: Millis): KvorumEr
   if (isDiskLow) {
     const message =
       'the transfer was cancelled: the disk is nearly full and compacted history must be removed; retry';
-    return new KvorumError('NO_SPACE', message);
+    return new KvorumError('UNAVAILABLE', message);
   }
   if (idleMs >= pinIdleMsMax) {
     const message = `the transfer expired: it was not read for ${pinIdleMsMax} ms while compacted history waited to be removed; retry`;
