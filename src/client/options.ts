@@ -551,6 +551,12 @@ export interface NodeReport extends Partial<
   readonly reachable: boolean;
   /** Why it is not reachable. */
   readonly reason?: string;
+  /** Free space on its disk. Like the next two fields, absent for a node of an older version. */
+  readonly diskFreeBytes?: number;
+  /** Why it refuses writes that add data while it leads; absent when it has space. */
+  readonly spaceShortage?: string;
+  /** Writes that it refused with `NO_SPACE` or `OVERLOADED` since it started or installed a snapshot. */
+  readonly refusedWrites?: number;
 }
 
 export interface ClusterStatus {
@@ -567,4 +573,16 @@ export interface ClusterStatus {
   readonly principal?: string;
   /** Every member; while those are not known, each endpoint. */
   readonly nodes: readonly NodeReport[];
+  /** The members that vote. Like all fields below, absent when only nodes of older versions respond. */
+  readonly voters?: readonly string[];
+  /** The members that do not vote: learners, and newcomers that wait for their vote. */
+  readonly learners?: readonly string[];
+  /** The members that could not acknowledge a write or vote now: down, cut off, or being repaired. */
+  readonly unavailable?: readonly string[];
+  /** Nodes in the cluster file of a restore that have not joined. */
+  readonly notJoined?: readonly string[];
+  /** Whether a majority of the voters is available and has a leader, reachable by this client or not. */
+  readonly hasQuorum?: boolean;
+  /** How many more voters may fail before the cluster stops serving. */
+  readonly failuresTolerated?: number;
 }

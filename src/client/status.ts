@@ -3,7 +3,7 @@
 // of slightly different moments; nothing here is linearizable.
 
 import { KvorumError } from '../base/errors.js';
-import type { NodeStatus } from '../wire/clients/status.js';
+import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { StatusAnswer } from '../wire/clients/answers.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClusterStatus, NodeReport } from './options.js';
@@ -19,11 +19,14 @@ export async function readStatus(
   ask: (request: EngineStatus, timeoutMs: number) => Promise<StatusAnswer>,
 ): Promise<ClusterStatus> {
   let denial: KvorumError | undefined;
+  const views: HealthView[] = [];
   const nodes = await Promise.all(
     engine.nodes().map(async ({ nodeId, address }): Promise<NodeReport> => {
       try {
         const answer = await ask({ kind: 'status', endpoint: address }, Math.min(timeoutMs, nodeTimeoutMs));
-        return { id: answer.status.nodeId, address, reachable: true, ...factsOf(answer.status) };
+        const { status, health } = answer;
+        if (health !== undefined) views.push({ status, health });
+        return { id: status.nodeId, address, reachable: true, ...factsOf(status), ...capacityOf(health) };
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
         // That the caller or the client gave up says nothing about the node.
@@ -43,7 +46,55 @@ export async function readStatus(
     if (node.role === 'leader') leader = node.id;
   }
   const { clusterId, principal } = engine;
-  return { clusterId, leader, term, ...(principal === undefined ? {} : { principal }), nodes };
+  return {
+    clusterId,
+    leader,
+    term,
+    ...(principal === undefined ? {} : { principal }),
+    nodes,
+    ...quorumOf(views, leader),
+  };
+}
+
+interface HealthView {
+  readonly status: NodeStatus;
+  readonly health: NodeHealth;
+}
+
+/** The members as the best informed node sees them: of the newest term the leader, else one with a quorum. */
+function quorumOf(views: readonly HealthView[], leader: string | undefined): Partial<ClusterStatus> {
+  const [best] = [...views].sort(
+    (one, other) =>
+      other.status.term - one.status.term ||
+      Number(other.status.role === 'leader') - Number(one.status.role === 'leader') ||
+      Number(other.health.hasQuorum) - Number(one.health.hasQuorum) ||
+      other.status.commitIndex - one.status.commitIndex,
+  );
+  if (best === undefined) return {};
+  const { members, hasQuorum, failuresTolerated } = best.health;
+  // The leader is of an older version, and this node is cut off from it: its view is not the cluster's.
+  if (leader !== undefined && leader !== best.status.nodeId && !hasQuorum) return {};
+  const idsOf = (some: typeof members): string[] => some.map(({ nodeId }) => nodeId);
+  const learners = members.filter(({ role }) => role === 'learner' || role === 'newcomer');
+  const notJoined = new Set(views.flatMap(({ health }) => health.notJoined));
+  return {
+    voters: idsOf(members.filter((member) => !learners.includes(member))),
+    learners: idsOf(learners),
+    unavailable: idsOf(members.filter(({ isAvailable }) => !isAvailable)),
+    notJoined: [...notJoined].filter((nodeId) => !idsOf(members).includes(nodeId)),
+    hasQuorum,
+    failuresTolerated,
+  };
+}
+
+function capacityOf(health: NodeHealth | undefined): Partial<NodeReport> {
+  if (health === undefined) return {};
+  const { diskFreeBytes, spaceShortage, refusedNoSpace, refusedOverloaded } = health;
+  return {
+    ...(diskFreeBytes === undefined ? {} : { diskFreeBytes }),
+    ...(spaceShortage === undefined ? {} : { spaceShortage }),
+    refusedWrites: refusedNoSpace + refusedOverloaded,
+  };
 }
 
 /** What a report shows of a node's own view. */

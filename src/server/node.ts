@@ -13,7 +13,7 @@ import type { Message } from '../raft/messages.js';
 import type { Raft } from '../raft/raft.js';
 import { isNoSpace } from '../storage/disk/no-space.js';
 import type { Member, ServerHello } from '../wire/clients/answers.js';
-import type { NodeStatus } from '../wire/clients/status.js';
+import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { EventCounts } from './operate/event-counts.js';
 import type { ServerEnv } from './events.js';
@@ -217,6 +217,11 @@ export class ServerNode {
     };
   }
 
+  /** `undefined` until the node is a running member. */
+  get health(): NodeHealth | undefined {
+    return this.replica?.health;
+  }
+
   get memoryFigures(): MemoryFigures {
     const { config } = this.options;
     const ofState = this.stateMachine?.memoryBytes ?? { keys: 0, groups: 0 };
@@ -377,11 +382,7 @@ export class ServerNode {
       },
       message: (message) => this.receive(message),
       snapshot: (peer, frame) => this.receiveSnapshot(peer, frame),
-      stateHash: (peer, frame) => {
-        this.replica?.receiveStateHash(peer, frame);
-        // A member sends its hash for an index only after it has applied that index.
-        if (this.replica?.isHalted === false) this.replica.memberChanges.peerApplied(peer, frame.index);
-      },
+      stateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
       wake,
     });
   }

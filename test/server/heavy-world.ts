@@ -65,7 +65,7 @@ export class HeavyWorld {
       holdsLease: () => false,
       wake,
     });
-    this.statuses = new Statuses({ status: () => this.makeStatus(), wake });
+    this.statuses = new Statuses({ health: () => ({}) as never, status: () => this.makeStatus(), wake });
     const limits = { pendingCommandsMax: 65_536, pendingCommandBytesMax: 64 * 1_048_576 };
     this.requests = new Requests({
       proposals: new Proposals(limits, commandLevels.principal),

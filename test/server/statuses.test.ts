@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { Statuses } from '../../src/server/front/statuses.js';
-import type { NodeStatus } from '../../src/wire/clients/status.js';
+import type { NodeHealth, NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeCaller } from './clients-world.js';
 
 function world() {
@@ -10,6 +10,7 @@ function world() {
   let woken = 0;
   const statuses = new Statuses({
     status: () => ({ pid: ++made }) as NodeStatus,
+    health: () => ({ failuresTolerated: 1 }) as NodeHealth,
     wake: () => woken++,
   });
   return { statuses, made: () => made, woken: () => woken };
@@ -18,6 +19,15 @@ function world() {
 const kinds = ({ answers }: FakeCaller): string[] => answers.map(({ kind }) => kind);
 
 describe('the status', () => {
+  test('carries the health only to a client that can read it', () => {
+    const { statuses } = world();
+    const [old, current] = [new FakeCaller(), Object.assign(new FakeCaller(), { knowsHealth: true })];
+    for (const caller of [current, old]) statuses.ask(caller, 1);
+    statuses.flush();
+    expect(current.answers).toMatchObject([{ health: { failuresTolerated: 1 } }]);
+    expect(old.answers).toEqual([{ kind: 'status', requestId: 1, status: { pid: 1 } }]);
+  });
+
   test('is made once for all who ask in a turn', () => {
     const { statuses, made } = world();
     const callers = Array.from({ length: 10 }, () => new FakeCaller());

@@ -9,7 +9,7 @@ import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../t
 
 export function addStatusCommand(program: Command): void {
   addClientFlags(program.command('status'))
-    .description('show every node: role, indexes, state hash, sizes')
+    .description('show every node, the voters and learners, and how many failures are tolerated')
     .action(async (flags: ClientFlags) => {
       const status = await withClient(flags, (client) => readWholeStatus(client, flags.timeout));
       if (flags.json) await writeJson(statusToJson(status));
@@ -30,26 +30,42 @@ export async function readWholeStatus(client: KvorumClient, timeoutMs: number): 
 }
 
 /** The status as one JSON document, in which what is not known is `null`. */
-function statusToJson({ clusterId, leader, term, principal, nodes }: ClusterStatus): Record<string, unknown> {
-  return { clusterId: clusterId ?? null, leader: leader ?? null, term, principal, nodes };
+function statusToJson(status: ClusterStatus): Record<string, unknown> {
+  const { clusterId = null, leader = null, term, principal, nodes } = status;
+  const { voters = null, learners = null, unavailable = null, notJoined = null } = status;
+  const { hasQuorum = null, failuresTolerated = null } = status;
+  const quorum = { voters, learners, unavailable, notJoined, hasQuorum, failuresTolerated };
+  return { clusterId, leader, term, principal, ...quorum, nodes };
 }
 
-/** What is wrong with the cluster: first that members do not hold the same, then that it does not serve. */
+/** What is wrong with the cluster: members differ, it does not serve, or it refuses writes, in this order. */
 export function findingOf(status: ClusterStatus): Finding | undefined {
   const differences = new Set(status.nodes.flatMap(({ difference }) => difference ?? []));
   const alarms = [...differences].map((words) => `alarm: ${words}`);
   const { serving, words } = judge(status);
-  const faults = [...alarms, ...(serving ? [] : [words])];
+  const { spaceShortage } = status.nodes.find(({ id }) => id === status.leader) ?? {};
+  const refusals = spaceShortage === undefined ? [] : [`the leader refuses writes: ${spaceShortage}`];
+  const faults = [...alarms, ...(serving ? [] : [words]), ...refusals];
   if (faults.length === 0) return undefined;
   return new Finding(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
 }
 
-/** Whether the reachable nodes are a majority that has a leader, in words. */
+/** Whether a majority of the voters has a leader, in words. */
 export function judge(status: ClusterStatus): { serving: boolean; words: string } {
   const reachable = status.nodes.filter((node) => node.reachable).length;
   const majority = Math.floor(status.nodes.length / 2) + 1;
   const count = `${reachable} of ${status.nodes.length} nodes reachable`;
-  if (reachable < majority) return { serving: false, words: `no quorum: ${count}, ${majority} needed` };
+  const { hasQuorum, voters, unavailable = [] } = status;
+  // The nodes know better than a client that reaches only some of them, or counts learners.
+  if (hasQuorum === true) return { serving: true, words: `serving: ${count}` };
+  if (voters !== undefined) {
+    const available = voters.filter((id) => !unavailable.includes(id)).length;
+    const needed = Math.floor(voters.length / 2) + 1;
+    const words = `no quorum: ${count}, ${available} of ${voters.length} voters available, ${needed} needed`;
+    if (available < needed) return { serving: false, words };
+  }
+  if (voters === undefined && reachable < majority)
+    return { serving: false, words: `no quorum: ${count}, ${majority} needed` };
   const leads = status.nodes.some((node) => node.reachable && node.role === 'leader');
   return leads
     ? { serving: true, words: `serving: ${count}` }
@@ -73,9 +89,10 @@ const columns: readonly (readonly [name: string, fact: (node: NodeReport) => str
     ({ formatLevel: level, formatLevelMax: max }) => (level === undefined ? level : `${level}/${max}`),
   ],
   ['state', ({ stateHash: hash, stateHashIndex: at }) => (hash === undefined ? hash : `${hash}@${at}`)],
+  ['free', ({ diskFreeBytes: bytes }) => (bytes === undefined ? undefined : formatBytes(bytes))],
 ];
 
-const figures = ['term', 'commit', 'applied', 'revision', 'process', 'data', 'log'];
+const figures = ['term', 'commit', 'applied', 'revision', 'process', 'data', 'log', 'free'];
 
 /** The status as aligned lines for people, the table in at most `width` characters. */
 export function statusLines(status: ClusterStatus, width = outputWidth()): string[] {
@@ -84,10 +101,12 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
     columns.map(([, factOf]) => factOf(node) ?? (node.reachable ? 'unknown' : '')),
   );
   const rightAligned = figures.map((name) => head.indexOf(name));
+  const leader = status.leader ?? (status.hasQuorum === true ? 'not reached' : 'none');
   return [
-    `cluster ${status.clusterId ?? 'unknown'}, leader ${status.leader ?? 'none'}, term ${status.term}`,
+    `cluster ${status.clusterId ?? 'unknown'}, leader ${leader}, term ${status.term}`,
     ...(status.principal === undefined ? [] : [`asked as ${status.principal}`]),
     ...fitColumns([head, ...rows], rightAligned, width),
+    ...[...quorumLines(status), ...status.nodes.flatMap(capacityLines)].map((line) => visible(line)),
     ...status.nodes
       .filter(({ trouble = '' }) => trouble !== '')
       .map(({ id, trouble = '' }) => visible(`${id}: ${trouble}`)),
@@ -96,6 +115,31 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
       .map(({ id, reason = 'no answer' }) =>
         visible(reason.startsWith(`${id} `) ? reason : `${id}: ${reason}`),
       ),
+  ];
+}
+
+/** The voters and the failures they tolerate; nothing when only nodes of older versions responded. */
+function quorumLines(status: ClusterStatus): string[] {
+  const { voters, learners = [], unavailable = [], notJoined = [], failuresTolerated } = status;
+  if (voters === undefined) return [];
+  const list = (ids: readonly string[]): string =>
+    ids.map((id) => (unavailable.includes(id) ? `${id} (unavailable)` : id)).join(', ') || 'none';
+  const lines = [
+    `voters: ${list(voters)}`,
+    `learners: ${list(learners)}`,
+    `failures tolerated: ${failuresTolerated}`,
+  ];
+  if (notJoined.length > 0) lines.push(`not joined since the restore: ${notJoined.join(', ')}`);
+  if (voters.length === 1 && learners.length + notJoined.length > 0) {
+    lines.push(`warning: only ${voters.join()} votes, so an acknowledged write may be on its disk alone`);
+  }
+  return lines;
+}
+
+function capacityLines({ id, spaceShortage, refusedWrites = 0 }: NodeReport): string[] {
+  return [
+    ...(spaceShortage === undefined ? [] : [`${id}: no space for writes: ${spaceShortage}`]),
+    ...(refusedWrites === 0 ? [] : [`${id}: writes refused for lack of space or overload: ${refusedWrites}`]),
   ];
 }
 

@@ -43,6 +43,8 @@ export interface Caller {
   readonly address: string;
   /** It can read an answer that tells the slot of a session: an older client would end its connection. */
   readonly knowsSlots: boolean;
+  /** It can read the health that follows a status. Default false. */
+  readonly knowsHealth?: boolean;
   /** Nobody is there any more: what is answered is dropped. */
   readonly isGone: boolean;
   /**

@@ -15,6 +15,7 @@ import type {
   StreamEnd,
 } from '../../wire/clients/answers.js';
 import { isProtocol2Hello, protocol2Refusal, refuseProtocol2 } from '../../wire/clients/protocol-2.js';
+import { healthLevel } from '../../wire/clients/status.js';
 import { agreedProtocol, ownVersions } from '../../wire/versions.js';
 import { encodeServerMessages } from '../../wire/clients/answer-codec.js';
 import {
@@ -73,6 +74,7 @@ class Client implements StreamCaller {
   /** Speaks protocol 2: its requests are refused until the handshake timeout closes the connection. */
   isOutdated = false;
   knowsSlots = false;
+  knowsHealth = false;
   isGone = false;
   /** It has said nothing but pings since somebody began to look for such. */
   isQuiet = false;
@@ -301,6 +303,7 @@ export class Clients {
     if (refusal !== undefined) throw refusal;
     client.isGreeted = true;
     client.knowsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
+    client.knowsHealth = hello.formatLevelMax >= healthLevel;
     this.enqueue(client, answer);
   }
 

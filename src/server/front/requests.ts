@@ -69,6 +69,8 @@ const conflictWaitMsMax = 5_000;
 
 export class Requests {
   private readonly options: RequestsOptions;
+  /** Writes refused for lack of capacity, by error code. */
+  readonly refusedWrites = { NO_SPACE: 0, OVERLOADED: 0 };
   private raises = 0;
   private raisesSinceMs = -Infinity;
 
@@ -127,7 +129,12 @@ export class Requests {
 
   /** The core did not take the write; nothing was appended. */
   answerRefused(write: PendingWrite, error: KvorumError): void {
-    write.caller.answer(refusal(write.requestId, error));
+    this.refuse(write.caller, write.requestId, error);
+  }
+
+  private refuse(caller: Caller, requestId: number, error: KvorumError): void {
+    if (error.code === 'NO_SPACE' || error.code === 'OVERLOADED') this.refusedWrites[error.code]++;
+    caller.answer(refusal(requestId, error));
   }
 
   private receiveRaise(caller: Caller, frame: RaiseFormatRequest): void {
@@ -166,7 +173,7 @@ export class Requests {
       if (first) this.options.wake();
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      caller.answer(refusal(frame.requestId, error));
+      this.refuse(caller, frame.requestId, error);
     }
   }
 

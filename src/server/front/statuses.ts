@@ -2,7 +2,7 @@
 // number of them: asking is cheap, and a status is not. Must never let one caller's questions hold up
 // anything but its own.
 
-import type { NodeStatus } from '../../wire/clients/status.js';
+import type { NodeHealth, NodeStatus } from '../../wire/clients/status.js';
 import { errorAnswer, type Caller } from './caller.js';
 
 /** Of one caller, waiting for their answer. */
@@ -18,6 +18,7 @@ interface Question {
 
 export interface StatusesOptions {
   status(): NodeStatus;
+  health(): NodeHealth;
   /** Somebody waits: call `flush` at the end of this turn. */
   wake(): void;
 }
@@ -47,6 +48,7 @@ export class Statuses {
   flush(): void {
     if (this.waiting.length === 0) return;
     let status: NodeStatus | undefined;
+    let health: NodeHealth | undefined;
     let answered = 0;
     let taken = 0;
     while (taken < this.waiting.length && answered < turnStatusesMax) {
@@ -56,7 +58,9 @@ export class Statuses {
       else this.countOf.delete(caller);
       if (caller.isGone) continue;
       status ??= this.options.status();
-      caller.answer({ kind: 'status', requestId, status });
+      // An older client would close its connection over a longer response.
+      const later = caller.knowsHealth === true ? { health: (health ??= this.options.health()) } : {};
+      caller.answer({ kind: 'status', requestId, status, ...later });
       answered++;
     }
     this.waiting = this.waiting.slice(taken);

@@ -123,6 +123,13 @@ export class ClusterView {
     return this.addresses.get(nodeId) ?? member?.address;
   }
 
+  /** The nodes that a restore admits and that have never been members. */
+  get notJoined(): NodeId[] {
+    const { members, removed } = this.current;
+    const isMember = (nodeId: NodeId): boolean => members.some((member) => member.nodeId === nodeId);
+    return this.admitted.filter((nodeId) => !isMember(nodeId) && !removed.includes(nodeId));
+  }
+
   /** Who may join without a token: see the formation record. */
   admit(nodeIds: readonly NodeId[]): void {
     this.admitted = nodeIds;

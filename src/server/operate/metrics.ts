@@ -5,6 +5,7 @@
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { durationBoundsMs, type Durations } from '../../base/durations.js';
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
+import type { NodeHealth } from '../../wire/clients/status.js';
 import type { ServerNode } from '../node.js';
 import { LogAges, noteIntervalMs } from './log-ages.js';
 import type { OwnCertificates } from './own-certificates.js';
@@ -137,6 +138,57 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'raft',
     read: ({ node }) => node.raft?.lastIndex ?? 0,
+  },
+  kvorum_cluster_voters: {
+    type: 'gauge',
+    help: 'Members that vote.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => membersOf(node, true).length,
+  },
+  kvorum_cluster_voters_available: {
+    type: 'gauge',
+    help: 'Voters that could acknowledge a write now. A follower goes by its connections alone.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => membersOf(node, true).filter(({ isAvailable }) => isAvailable).length,
+  },
+  kvorum_cluster_learners: {
+    type: 'gauge',
+    help: 'Members that do not vote: learners, and newcomers that wait for their vote.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => membersOf(node, false).length,
+  },
+  kvorum_cluster_failures_tolerated: {
+    type: 'gauge',
+    help: 'Further voters that may fail before the cluster stops serving. Alert on the minimum.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => node.health?.failuresTolerated ?? 0,
+  },
+  kvorum_disk_free_bytes: {
+    type: 'gauge',
+    help: 'Free space on the disk of the data directory, spare log files included; NaN while unknown.',
+    unit: 'bytes',
+    from: 'server/operate',
+    read: ({ node }) => node.health?.diskFreeBytes ?? NaN,
+  },
+  kvorum_refuses_writes: {
+    type: 'gauge',
+    help: '1 while the disk is nearly full or the log at its quota: as the leader it refuses puts.',
+    unit: '1',
+    from: 'server/operate',
+    read: ({ node }) => Number(node.health?.spaceShortage !== undefined),
+  },
+  kvorum_writes_refused_total: {
+    type: 'counter',
+    help: 'Writes refused with `NO_SPACE` or `OVERLOADED`. Restarts when a snapshot is installed.',
+    unit: '1',
+    from: 'server/operate',
+    labelName: 'code',
+    read: ({ node: { health } }) =>
+      labelled({ NO_SPACE: health?.refusedNoSpace ?? 0, OVERLOADED: health?.refusedOverloaded ?? 0 }),
   },
   kvorum_applied_index: {
     type: 'gauge',
@@ -400,6 +452,13 @@ function ofFollowers(
 ): Labelled[] {
   if (raft === undefined) return [];
   return raft.progress().map((follower) => ({ label: follower.peer, value: valueOf(follower, raft) }));
+}
+
+/** The members that vote, or those that do not; none before the node is a running member. */
+function membersOf({ health }: ServerNode, areVoters: boolean): NodeHealth['members'] {
+  return (health?.members ?? []).filter(
+    ({ role }) => areVoters === (role !== 'learner' && role !== 'newcomer'),
+  );
 }
 
 function labelled(values: Readonly<Record<string, number>>): Labelled[] {

@@ -13,6 +13,7 @@ import type { Contradiction } from '../../raft/io.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Configuration, HardState, LogEntry } from '../../raft/types.js';
+import type { NodeHealth } from '../../wire/clients/status.js';
 import type { StateHashFrame } from '../../wire/peers/frames.js';
 import { decodeEntryTimes } from '../../wire/commands/entry-codec.js';
 import type { SnapshotCursor, SnapshotResult } from '../../wire/snapshots/frames.js';
@@ -33,6 +34,7 @@ import { HandOver } from './hand-over.js';
 import { LeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../space/log-retention.js';
 import { MemberChanges } from '../members/member-changes.js';
+import { healthOf } from '../operate/health.js';
 import { Readiness } from './readiness.js';
 import { ReadPoints } from './read-points.js';
 import { SetBackDisk } from './set-back.js';
@@ -129,7 +131,7 @@ export class Replica implements LoopSink {
     });
     this.applier = this.createApplier();
     this.reads = this.createReads();
-    this.statuses = new Statuses(context);
+    this.statuses = new Statuses({ ...options, health: () => this.health });
     this.vigil = new Vigil(context, () => this.notifyLeader());
     this.readPoints = new ReadPoints(context, randomUint32(env.entropy) * 65_536);
     this.readiness = new Readiness(context, this.readPoints);
@@ -150,6 +152,10 @@ export class Replica implements LoopSink {
 
   get clusterTimeMs(): number {
     return this.clusterClock.timeMs;
+  }
+
+  get health(): NodeHealth {
+    return healthOf(this.context, this.freeSpace, this.requests.refusedWrites);
   }
 
   /** It takes part in nothing any more. */
@@ -201,6 +207,8 @@ export class Replica implements LoopSink {
 
   receiveStateHash(peer: NodeId, frame: StateHashFrame): void {
     if (!this.halted) this.hashes.receive(peer, frame);
+    // A member sends its hash for an index only after it has applied that index.
+    if (!this.halted) this.memberChanges.peerApplied(peer, frame.index);
   }
 
   /** Members that do not hold the same, as far as this one has heard. */

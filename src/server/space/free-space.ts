@@ -58,6 +58,17 @@ export class FreeSpace {
     return this.disk.isLow;
   }
 
+  /** At the last look; `Infinity` before the first. */
+  get freeBytes(): number {
+    return this.disk.freeBytes;
+  }
+
+  /** Why writes that add data are refused while this node leads; `undefined` when they are not. */
+  get shortage(): string | undefined {
+    if (this.disk.isLow) return 'the disk is nearly full';
+    return this.wal.isOverQuota ? 'the log is at wal.quotaBytes or short of disk' : undefined;
+  }
+
   /** Looks at the disk when it is time to. Called once per heartbeat. */
   check(): void {
     this.disk.look();

@@ -28,7 +28,7 @@ import { directly, frame, grown, hello, type FrameOf, type FrameTable } from '..
 import { memberRole } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import { changeRecord, keyRecord, readRecord, writeRecord } from './key-record.js';
-import { nodeStatus } from './status.js';
+import { nodeHealth, nodeStatus } from './status.js';
 
 const requestId = count;
 
@@ -165,7 +165,10 @@ export type RangeAnswer = FrameOf<typeof page>;
 const counted = frame(7, 'counted', { requestId, revision: count, count });
 export type CountAnswer = FrameOf<typeof counted>;
 
-const status = frame(8, 'status', { requestId, status: nested(nodeStatus) });
+const status = grown(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
+  /** Only for clients that know `healthLevel`. */
+  health: nested(nodeHealth),
+});
 export type StatusAnswer = FrameOf<typeof status>;
 
 const pong = frame(9, 'pong', { requestId });

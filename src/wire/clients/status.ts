@@ -1,7 +1,9 @@
 // One node's state, for `kvorum status`: what the status answer holds.
 
 import { hexAt, listAt, uintAt } from '../checks.js';
-import { ascii, clusterIdOrEmpty, count, hex, message, nodeId, optional, row, word } from '../fields.js';
+import { memberRole } from '../commands/members.js';
+import { arrayOf, ascii, boolean, clusterIdOrEmpty, count, hex, listOf, message } from '../fields.js';
+import { nodeId, optional, row, word } from '../fields.js';
 import type { Field, ValuesOf } from '../fields.js';
 import { fieldLimits } from '../limits.js';
 
@@ -69,3 +71,29 @@ const statusFields = {
 export type NodeStatus = ValuesOf<typeof statusFields>;
 
 export const nodeStatus = row('', statusFields);
+
+/** Clients whose software knows this format level can read the health that follows a status. */
+export const healthLevel = 7;
+
+const healthFields = {
+  /** Of the configuration in effect. `isAvailable`: it could acknowledge a write and vote now. */
+  members: listOf(row('member', { nodeId, role: memberRole, isAvailable: boolean }), fieldLimits.membersMax),
+  /** Nodes in the cluster file of a restore that have not joined; known to the node that restored. */
+  notJoined: arrayOf(nodeId, fieldLimits.membersMax),
+  /** It knows a leader, and a majority of the voters is available. */
+  hasQuorum: boolean,
+  /** Further voters that may fail without the loss of the quorum. */
+  failuresTolerated: count,
+  /** `undefined` until the disk has reported it. */
+  diskFreeBytes: optional(count),
+  /** Why the node, as the leader, refuses writes that add data; `undefined` when it has space. */
+  spaceShortage: optional(message),
+  /** Writes refused with `NO_SPACE` and with `OVERLOADED` since the node started or installed a snapshot. */
+  refusedNoSpace: count,
+  refusedOverloaded: count,
+};
+
+/** One node's view of the members, and of its capacity for writes. */
+export type NodeHealth = ValuesOf<typeof healthFields>;
+
+export const nodeHealth = row('health', healthFields);
