@@ -5,7 +5,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { sep } from 'node:path';
 
 /** Files outside test/e2e that take too much CPU time for the quick tier, or that need the build. */
-export const slowFiles: readonly string[] = ['test/mutants/hunt.test.ts'];
+export const slowFiles: readonly string[] = ['test/mutants/hunt.test.ts', 'test/server/tls-cluster.test.ts'];
 
 const root = new URL('..', import.meta.url);
 

@@ -102,6 +102,8 @@ describe('a member that was away while the log was truncated', () => {
     cluster.start(away);
     await untilReceiving(shared, away);
     await cluster.kill(away);
+    // The transfer may have finished before the kill, so the log moves on until the node needs another one.
+    await write(shared, 'later', 800);
     cluster.start(away);
     await untilReceiving(shared, away);
     const leader = await currentLeader(client);
@@ -123,6 +125,8 @@ describe('a member with a damaged disk', () => {
     const shared = await startCluster();
     const { cluster } = shared;
     await write(shared, 'k', 300);
+    // A follower that lags would not have written the bytes to corrupt.
+    await untilWhole(cluster, shared.client);
     const damaged = await followerOf(shared);
     await cluster.stop(damaged);
     const path = join(folderOf(shared, damaged), 'wal', '0000000001.wal');
@@ -137,6 +141,8 @@ describe('a member with a damaged disk', () => {
     const shared = await startCluster(shortLog);
     const { cluster } = shared;
     await write(shared, 'k', 1_500);
+    // A follower that lags would not have written the bytes to corrupt.
+    await untilWhole(cluster, shared.client);
     const damaged = await followerOf(shared);
     await cluster.kill(damaged);
     const store = join(

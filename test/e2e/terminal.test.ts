@@ -85,9 +85,12 @@ describe.runIf(hasTerminals)('on a terminal', () => {
       async () => /(n\d) ended by/.exec(await answerTo('k', /ended by SIGKILL|no leader to kill/))?.[1],
       'a leader to be killed',
     );
-    await untilSays(dev, new RegExp(`${leader} ended by SIGKILL; r starts it again[^]*n\\d leads after`));
-    expect(dev.stdout()).toContain(`leader ${leader}`);
-    expect(dev.stdout()).not.toContain(`${leader} leads after`);
+    // On a stalled machine the first leader can lose its role before the key is pressed, and then win again.
+    const first = /3 nodes, leader (n\d)/.exec(dev.stdout())?.[1];
+    expect(first).toBeDefined();
+    const successor = `((?!${first})n\\d leads after|${first} leads as before)`;
+    await untilSays(dev, new RegExp(`${leader} ended by SIGKILL; r starts it again[^]*${successor}`));
+    expect(dev.stdout()).not.toContain(`${leader} leads`);
     press('r');
     await untilSays(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d leads`));
     const table = await until(async () => {

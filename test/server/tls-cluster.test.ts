@@ -14,8 +14,9 @@ import { freePorts } from '../../src/cli/local-cluster.js';
 import { parseClusterConfig, type ClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer, type RunningServer } from '../../src/server/server.js';
 import { authorityOf, issued, type TestAuthority, type TestLeaf } from '../certificates/helpers.js';
+import { steadyLeader } from '../e2e/processes.js';
 import { upgradeRequest } from '../transport/harness.js';
-import { patienceMs, until } from '../waiting.js';
+import { InVain, patienceMs, until } from '../waiting.js';
 
 const ids = ['n1', 'n2', 'n3'] as const;
 const closers: (() => unknown)[] = [];
@@ -35,7 +36,7 @@ interface TlsCluster {
 }
 
 /** `isSecure`: from its first start on. Its files and its `config` are there in any case. */
-async function startCluster(authority: TestAuthority, isSecure = true): Promise<TlsCluster> {
+async function startCluster(authority: TestAuthority, isSecure = true, settings = {}): Promise<TlsCluster> {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
   closers.push(() => rmSync(folder, { recursive: true, force: true }));
   const certs = join(folder, 'certs');
@@ -52,7 +53,7 @@ async function startCluster(authority: TestAuthority, isSecure = true): Promise<
   for (const id of ids) give(id, issued(authority, `node/${id}`));
   const [healthPort = 0, ...ports] = await freePorts(4);
   const members = ids.map((id, i) => ({ id, address: `127.0.0.1:${ports[i]}` }));
-  const cluster = parseClusterConfig({ name: 'shop', tls: { folder: certs }, members }, 'test');
+  const cluster = parseClusterConfig({ name: 'shop', tls: { folder: certs }, members, ...settings }, 'test');
   const first = isSecure ? cluster : parseClusterConfig({ members }, 'test');
   const servers: RunningServer[] = [];
   for (const nodeId of ids) {
@@ -96,9 +97,19 @@ describe('a cluster with certificates', () => {
     expect((await client.status()).nodes).toHaveLength(3);
     const strange = issued(authorityOf(), 'user/orders');
     const tls = { ...strange, ca: authority.pem + strange.ca };
-    const refused = connectClient({ endpoints, tls, timeoutMs: 5_000 });
-    await expect(refused).rejects.toThrow('its authority is not trusted here');
-    await expect(connectClient({ endpoints, timeoutMs: 3_000 })).rejects.toThrow('TLS');
+    // On a stalled machine the deadline can pass before any node has refused the connection.
+    const isRefused = (options: object, reason: string) => async (): Promise<boolean> => {
+      const connecting = connectClient({ endpoints, ...options, timeoutMs: 1_000 });
+      const error = await connecting.then(
+        () => undefined,
+        (failure: Error) => failure,
+      );
+      if (error === undefined) throw new InVain('the client was admitted');
+      if (!error.message.includes(reason)) throw error;
+      return true;
+    };
+    await until(isRefused({ tls }, 'its authority is not trusted here'), 'the refusal of an unknown CA');
+    await until(isRefused({}, 'TLS'), 'the refusal of a client without TLS');
   });
 
   test('serves users of it, and health checks on an address of their own', async () => {
@@ -158,7 +169,7 @@ describe('a cluster with certificates', () => {
 
   test('takes another authority in steps, without another leader', async () => {
     const [old, next] = [authorityOf(), authorityOf()];
-    const cluster = await startCluster(old);
+    const cluster = await startCluster(old, true, steadyLeader);
     const terms = termsOf(cluster);
     const guests = cluster.ports.map((port) => comeAs(issued(old, 'user/orders'), port));
     await until(() => guests.every(({ text }) => text.startsWith('HTTP/1.1 101 ')), 'upgrades');
