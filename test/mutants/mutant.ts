@@ -1,12 +1,13 @@
-// A mutant: one known bug of systems like this one, as a change to the text of the sources. The switchboard
-// is this folder and nothing else: the product's build compiles `src` as it is and cannot reach it. Source:
-// research §4.9.
+// A mutant is a known bug of systems like this one, written as a patch of the sources. Mutants live only in
+// this directory, so no build of the product contains one.
+
+import { findPassage } from './passage.js';
 
 /** A passage of a source file and what stands there instead. */
 export interface Edit {
   /** Below `src`, for example `raft/election.ts`. */
   readonly file: string;
-  /** Must be in the file exactly once. */
+  /** Must occur in the file exactly once. Layout and comments may differ. */
   readonly find: string;
   readonly replace: string;
 }
@@ -49,15 +50,14 @@ export function applyMutant(mutant: Mutant, read: (file: string) => string): Map
   const texts = new Map<string, string>();
   for (const { file, find, replace } of mutant.edits) {
     const text = texts.get(file) ?? read(file);
-    const count = text.split(find).length - 1;
-    if (count !== 1) {
-      const where = `${JSON.stringify(find.slice(0, 60))} is in src/${file} ${count} times`;
-      throw new StaleMutantError(`${mutant.id}: ${where}; write the mutant anew for the source as it is`);
+    const spans = findPassage(text, find);
+    const [span] = spans;
+    if (span === undefined || spans.length > 1) {
+      throw new StaleMutantError(
+        `${mutant.id}: ${JSON.stringify(find.slice(0, 60))} is in src/${file} ${spans.length} times; update the mutant`,
+      );
     }
-    texts.set(
-      file,
-      text.replace(find, () => replace),
-    );
+    texts.set(file, text.slice(0, span.start) + replace + text.slice(span.end));
   }
   return texts;
 }

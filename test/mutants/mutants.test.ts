@@ -24,6 +24,14 @@ describe('mutants', () => {
     expect([...Object.keys(known), ...byTest].sort()).toEqual(mutants.map(({ id }) => id).sort());
   });
 
+  test('still apply when only layout and comments differ', () => {
+    const edits = [{ file: 'a.ts', find: '// Old comment.\n  send(a, b);', replace: 'drop();' }];
+    const source = "const url = 'http://x';\n// send(a, b) is next.\nsend(\n  a, // First.\n  b,\n);\nend();";
+    expect(applyMutant({ id: 'X', name: 'x', edits }, () => source).get('a.ts')).toBe(
+      "const url = 'http://x';\n// send(a, b) is next.\ndrop();\nend();",
+    );
+  });
+
   test('that do not fit the source, or fit it twice, are stale', () => {
     const mutant = (find: string): Mutant => ({
       id: 'X',
