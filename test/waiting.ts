@@ -5,8 +5,8 @@
 
 import { inspect } from 'node:util';
 
-/** How long anything may take that a test waits for. Only what never comes gets there. */
-export const patienceMs = 300_000;
+/** The deadline of every wait. Set KVORUM_TEST_WAIT_MS to see a failing wait sooner. */
+export const patienceMs = Number(process.env['KVORUM_TEST_WAIT_MS'] || 300_000);
 
 /** What vitest gives a test or a hook: so much that the wait inside fails first, and says what is missing. */
 export const testTimeoutMs = 2 * patienceMs;
