@@ -11,6 +11,14 @@ import type { StorageEvent } from '../storage/events.js';
 import type { Damage, Noted } from '../storage/folder/damage.js';
 import type { TransportEvent } from '../transport/events.js';
 
+/** The verification of the stored data while the node runs. */
+type ScrubEvent =
+  | { readonly kind: 'scrubStarted'; readonly isRequested: boolean }
+  | { readonly kind: 'scrubCompleted'; readonly verifiedBytes: number; readonly durationMs: Millis }
+  /** It ended without a result. */
+  | { readonly kind: 'scrubInterrupted'; readonly error: string }
+  | { readonly kind: 'scrubFoundCorruption'; readonly problem: string };
+
 /** From the start of the process to its end. */
 type ProcessEvent =
   | {
@@ -291,6 +299,7 @@ export interface StagingFailure {
 }
 
 export type NodeEvent =
+  | ScrubEvent
   | ProcessEvent
   | FormingEvent
   | FileEvent

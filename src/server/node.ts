@@ -12,6 +12,7 @@ import type { Stores } from '../kv/store.js';
 import type { Message } from '../raft/messages.js';
 import type { Raft } from '../raft/raft.js';
 import { isNoSpace } from '../storage/disk/no-space.js';
+import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/answers.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
@@ -242,6 +243,12 @@ export class ServerNode {
     return this.life.running?.wal.stats.syncTimes;
   }
 
+  /** The log in use; `undefined` while the node is not a running member, or is replacing it. */
+  get openLog(): Pick<Wal, 'readEntries'> | undefined {
+    const { running } = this.life;
+    return this.phase === 'started' && running?.isInstalling === false ? running.wal : undefined;
+  }
+
   get snapshotFigures(): SnapshotFigures {
     return figuresOf(this.life.running);
   }
@@ -253,6 +260,12 @@ export class ServerNode {
   /** A request from within this process. Not answered while the node is no running member. */
   request(caller: Caller, frame: RequestFrame): void {
     this.contain(() => this.replica?.request(caller, frame));
+  }
+
+  /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
+  abort(error: Error): void {
+    this.contain(() => this.streams.flush());
+    this.fail(error);
   }
 
   /** Opens the disk and joins the network. Errors arrive at `onStopped`. */

@@ -14,6 +14,7 @@ import { NodeDisk } from '../storage/disk/node-disk.js';
 import { withSyncNotes } from '../storage/disk/sync-notes.js';
 import type { TransportLimits } from '../transport/limits.js';
 import type { Member } from '../wire/clients/answers.js';
+import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { addressFault } from './config/address.js';
@@ -34,6 +35,8 @@ import { Metrics } from './operate/metrics.js';
 import { NodeLog } from './operate/node-log.js';
 import { ServerNode } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
+import { nodeScrubber } from './scrub/node-scrubber.js';
+import type { Scrubber } from './scrub/scrubber.js';
 import { planDescriptors, type DescriptorPlan } from './space/descriptor-plan.js';
 import { openFilesOfProcess } from './space/open-files.js';
 import { packageVersion } from './version.js';
@@ -183,7 +186,8 @@ async function startInFolder(
   shed = () => network.shed();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
-  const node = new ServerNode({
+  const scrubber = nodeScrubber(() => node, dataDirectory, config, report);
+  const node: ServerNode = new ServerNode({
     env: {
       clock: systemClock,
       timers: systemTimers,
@@ -202,17 +206,20 @@ async function startInFolder(
     view,
     config,
     stores: folder.stores,
+    topics: { [scrubTopic]: scrubber },
     version: packageVersion,
     pid: process.pid,
     onStopped: (error) => resolveStopped(error),
   });
-  const metrics = metricsOf(node, entrance, log);
+  const metrics = metricsOf(node, entrance, log, scrubber);
   const routes = createRoutes(node, metrics);
   const leases = anonymousLeasesOf(reached, folder, node, report);
-  const close = (): Promise<Error | undefined> => closeAll([metrics, leases], entrance, folder, report);
+  const close = (): Promise<Error | undefined> =>
+    closeAll([metrics, leases, scrubber], entrance, folder, report);
   network.setHandler(node.handler);
   await entrance.listen().catch((error: unknown) => endEarly(error, close, report));
   node.start();
+  scrubber.start();
   const stopped = ended.then((error) => afterClose(error, close, log));
   report({ kind: 'nodeStarted', address, listen, dataDirectory });
   return {
@@ -256,10 +263,11 @@ async function endEarly(
   throw error;
 }
 
-function metricsOf(node: ServerNode, entrance: Entrance, log: NodeLog): Metrics {
+function metricsOf(node: ServerNode, entrance: Entrance, log: NodeLog, scrubber: Scrubber): Metrics {
   return new Metrics({
     node,
     entrance,
+    scrubber,
     clock: systemClock,
     timers: systemTimers,
     version: packageVersion,

@@ -56,6 +56,7 @@ const groups = {
   history: fieldsOf(nodeSettings.history).optional(),
   snapshot: fieldsOf(nodeSettings.snapshot).optional(),
   memory: fieldsOf(nodeSettings.memory).optional(),
+  scrub: fieldsOf(nodeSettings.scrub).optional(),
 } satisfies Record<SettingGroup, z.ZodType>;
 
 const address = z.string().superRefine((text, context) => {
@@ -217,7 +218,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
 
 /** Each setting as the file says it, as follows from others, or by default. Throws `CONFIG`. */
 function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: number | undefined): NodeConfig {
-  const { leaderLease, raft, wal, limits, store, history, snapshot, memory } = file;
+  const { leaderLease, raft, wal, limits, store, history, snapshot, memory, scrub } = file;
   const walConfig = { ...defaultNodeConfig.wal, ...wal };
   const logBytesMax = Math.min(defaultNodeConfig.snapshot.logBytesMax, Math.floor(walConfig.quotaBytes / 2));
   const { budgetBytes, cacheBytesMax, groupBytesMax, entryCacheBytesMax } = divideMemory({
@@ -236,6 +237,7 @@ function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: numb
     // A log that is cut only beyond its quota would refuse writes for ever.
     snapshot: { ...defaultNodeConfig.snapshot, logBytesMax, ...snapshot },
     memory: { budgetBytes },
+    scrub: { ...defaultNodeConfig.scrub, ...scrub },
     leaderLease: leaderLease ?? defaultNodeConfig.leaderLease,
   };
   validateNodeConfig(node);

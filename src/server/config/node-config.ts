@@ -183,6 +183,23 @@ const memorySettings = {
   },
 } as const satisfies Settings;
 
+const scrubSettings = {
+  intervalMs: {
+    default: 86_400_000,
+    min: 0,
+    max: 21 * 86_400_000,
+    unit: 'ms',
+    words: 'between background scrubs, which verify all stored data; 0 turns them off',
+  },
+  rateBytesMax: {
+    default: 32 * mebibyte,
+    min: 64 * kibibyte,
+    max: gibibyte,
+    unit: 'bytes',
+    words: 'read by a scrub each second, at most',
+  },
+} as const satisfies Settings;
+
 /** What a cluster file may say, by group. */
 export const nodeSettings = {
   raft: raftSettings,
@@ -192,6 +209,7 @@ export const nodeSettings = {
   history: historySettings,
   snapshot: snapshotSettings,
   memory: memorySettings,
+  scrub: scrubSettings,
 } as const satisfies Readonly<Record<string, Settings>>;
 
 export type SettingGroup = keyof typeof nodeSettings;
@@ -226,6 +244,7 @@ export const defaultNodeConfig: NodeConfig = {
   history: defaultsOf(nodeSettings.history),
   snapshot: defaultsOf(nodeSettings.snapshot),
   memory: defaultsOf(nodeSettings.memory),
+  scrub: defaultsOf(nodeSettings.scrub),
   leaderLease: false,
   sliceMs: sliceMs.default,
 };

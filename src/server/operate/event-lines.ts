@@ -131,6 +131,10 @@ const eventLines = {
       ': clients must show one',
   },
   // Damage.
+  scrubStarted: { level: 'info', text: () => 'scrub started' },
+  scrubCompleted: { level: 'info', text: () => 'scrub completed: the data is intact' },
+  scrubInterrupted: { level: 'warn', text: () => 'the scrub ended without a result' },
+  scrubFoundCorruption: { level: 'error', text: () => 'the scrub found corruption: this node stops' },
   damageNoted: {
     level: 'error',
     text: ({ damage }) =>

@@ -7,6 +7,7 @@ import { durationBoundsMs, type Durations } from '../../base/durations.js';
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { ServerNode } from '../node.js';
+import type { Scrubber } from '../scrub/scrubber.js';
 import { LogAges, noteIntervalMs } from './log-ages.js';
 import type { OwnCertificates } from './own-certificates.js';
 
@@ -19,6 +20,8 @@ export interface MetricSource {
   };
   readonly clock: Clock;
   readonly ages: LogAges;
+  /** Absent where the node has no real files. */
+  readonly scrubber?: Pick<Scrubber, 'stats'>;
   readonly version: string;
   /** Lines of the log of this process that were lost. */
   lostLogLines(): number;
@@ -328,6 +331,41 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'storage/disk',
     read: ({ node }) => node.events.of('descriptorsShort'),
+  },
+  kvorum_scrub_running: {
+    type: 'gauge',
+    help: '1 while a scrub verifies the stored data.',
+    unit: '1',
+    from: 'server/scrub',
+    read: ({ scrubber }) => Number(scrubber?.stats.isRunning ?? false),
+  },
+  kvorum_scrub_age_seconds: {
+    type: 'gauge',
+    help: 'Time since a scrub last found the data intact, or else since the process started.',
+    unit: 'seconds',
+    from: 'server/scrub',
+    read: ({ scrubber }) => (scrubber?.stats.ageMs ?? 0) / 1_000,
+  },
+  kvorum_scrub_verified_bytes_total: {
+    type: 'counter',
+    help: 'Bytes of the store and the log that scrubs have verified.',
+    unit: 'bytes',
+    from: 'server/scrub',
+    read: ({ scrubber }) => scrubber?.stats.verifiedBytes ?? 0,
+  },
+  kvorum_scrubs_completed_total: {
+    type: 'counter',
+    help: 'Scrubs that found the data intact. One that finds corruption stops the node.',
+    unit: '1',
+    from: 'server/scrub',
+    read: ({ node }) => node.events.of('scrubCompleted'),
+  },
+  kvorum_scrubs_interrupted_total: {
+    type: 'counter',
+    help: 'Scrubs that ended without a result.',
+    unit: '1',
+    from: 'server/scrub',
+    read: ({ node }) => node.events.of('scrubInterrupted'),
   },
   kvorum_pending_writes: {
     type: 'gauge',

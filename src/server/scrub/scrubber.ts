@@ -1,0 +1,208 @@
+// Runs scrubs in the background and on request, one at a time and at a bounded pace. Corruption stops the node,
+// as it does when a read finds it; the next start repairs the node from its peers (life/rebuild.ts).
+
+import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { encodeScrubReport, type ScrubReport } from '../../wire/clients/scrubs.js';
+import type { NodeConfig } from '../config/node-config.js';
+import type { NodeEvent } from '../events.js';
+import type { StreamOut, StreamSource, StreamTopic } from '../front/streams.js';
+import type { Pace } from './verify.js';
+
+/** A start verifies only part of a large store, and a node may never run for a whole interval. */
+const firstDelayMsMax: Millis = 600_000;
+const retryDelayMs: Millis = 60_000;
+/** A scrub pauses this many times as long as it held the event loop, so it takes about 3% of it. */
+const pauseFactor = 32;
+/** Bounds the effect of a stall of the process that was measured as work. */
+const pauseMsMax: Millis = 500;
+const reportIntervalMs: Millis = 250;
+
+export interface ScrubberOptions {
+  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly timers: Pick<Timers, 'set' | 'clear'>;
+  readonly report: Report<NodeEvent>;
+  readonly config: NodeConfig['scrub'];
+  /** From 0 to 1. Spreads the scrubs of the members over time. */
+  random(): number;
+  /** Changes when the store and the log are replaced; `undefined` while the node is not a running member. */
+  generation(): number | undefined;
+  /** As `verifyData`, on the store and the log in use. */
+  verify(pace: Pace): Promise<KvorumError | undefined>;
+  /** Sends what streams have pending, then stops the node. */
+  fail(error: KvorumError): void;
+}
+
+export interface ScrubStats {
+  readonly isRunning: boolean;
+  /** Since the process started. */
+  readonly verifiedBytes: number;
+  /** Since the last complete scrub ended, or else since the process started. */
+  readonly ageMs: Millis;
+}
+
+/** A client that waits for the result of a scrub. Only the newest report is kept for it. */
+class Subscriber {
+  readonly out: StreamOut;
+  private pending: ScrubReport | undefined;
+
+  constructor(out: StreamOut) {
+    this.out = out;
+  }
+
+  send(report: ScrubReport): void {
+    this.pending = report;
+    this.out.wake();
+  }
+
+  next(): Uint8Array | undefined {
+    const report = this.pending;
+    if (report === undefined) return undefined;
+    this.pending = undefined;
+    if (report.state === 'intact' || report.state === 'corrupt') this.out.end('OK', '');
+    return encodeScrubReport(report);
+  }
+}
+
+export class Scrubber implements StreamTopic {
+  private readonly options: ScrubberOptions;
+  /** Of the scrub that runs; `undefined` when none does. */
+  private subscribers: Set<Subscriber> | undefined;
+  /** They get the next scrub: the one that runs may have passed a file that changed before they asked. */
+  private readonly waiting = new Set<Subscriber>();
+  private scheduleTimer: TimerHandle | undefined;
+  private pauseTimer: TimerHandle | undefined;
+  private reportTimer: TimerHandle | undefined;
+  private endPause: (() => void) | undefined;
+  private isStopped = false;
+  private runBytes = 0;
+  private totalBytes = 0;
+  private completedMs: Millis;
+
+  constructor(options: ScrubberOptions) {
+    this.options = options;
+    this.completedMs = options.clock.nowMs();
+  }
+
+  get stats(): ScrubStats {
+    const ageMs = this.options.clock.nowMs() - this.completedMs;
+    return { isRunning: this.subscribers !== undefined, verifiedBytes: this.totalBytes, ageMs };
+  }
+
+  start(): void {
+    this.schedule((firstDelayMsMax * (1 + this.options.random())) / 2);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    for (const timer of [this.scheduleTimer, this.pauseTimer, this.reportTimer]) this.clear(timer);
+    this.endPause?.();
+  }
+
+  /** A client requests a scrub. Once begun, it goes on without the client. */
+  open(argument: Uint8Array, out: StreamOut): StreamSource {
+    if (argument.length > 0) throw new KvorumError('UNSUPPORTED', 'this node knows no options for a scrub');
+    const subscriber = new Subscriber(out);
+    this.waiting.add(subscriber);
+    if (this.subscribers === undefined) void this.run();
+    this.sendProgress(subscriber);
+    return {
+      next: () => subscriber.next(),
+      close: () => void (this.waiting.delete(subscriber) || this.subscribers?.delete(subscriber)),
+    };
+  }
+
+  private schedule(delayMs: Millis): void {
+    const { timers, config } = this.options;
+    if (config.intervalMs === 0 || this.isStopped) return;
+    this.scheduleTimer = timers.set(Math.min(delayMs, config.intervalMs), () => void this.run());
+  }
+
+  private async run(): Promise<void> {
+    const { clock, config, report } = this.options;
+    const subscribers = new Set(this.waiting);
+    this.waiting.clear();
+    this.subscribers = subscribers;
+    this.runBytes = 0;
+    this.clear(this.scheduleTimer);
+    this.reportPeriodically();
+    const startedMs = clock.nowMs();
+    let delayMs = config.intervalMs * (1 - this.options.random() / 10);
+    try {
+      const corruption = await this.verifyCurrent(subscribers.size > 0);
+      const verifiedBytes = this.runBytes;
+      const state = corruption === undefined ? 'intact' : 'corrupt';
+      const problem = corruption?.message ?? '';
+      for (const subscriber of subscribers) subscriber.send({ state, verifiedBytes, problem });
+      if (corruption !== undefined) return this.failNode(corruption);
+      this.completedMs = clock.nowMs();
+      report({ kind: 'scrubCompleted', verifiedBytes, durationMs: Math.round(this.completedMs - startedMs) });
+    } catch (error) {
+      if (this.isStopped) return;
+      const { message } = error as Error;
+      report({ kind: 'scrubInterrupted', error: message });
+      for (const { out } of subscribers) out.end('UNAVAILABLE', `the scrub did not finish: ${message}`);
+      delayMs = retryDelayMs;
+    } finally {
+      this.subscribers = undefined;
+      this.clear(this.reportTimer);
+    }
+    if (this.waiting.size > 0) void this.run();
+    else this.schedule(delayMs);
+  }
+
+  private failNode(corruption: KvorumError): void {
+    const { message: problem } = corruption;
+    for (const subscriber of this.waiting) subscriber.send({ state: 'corrupt', verifiedBytes: 0, problem });
+    this.options.report({ kind: 'scrubFoundCorruption', problem });
+    this.options.fail(corruption);
+  }
+
+  /** Files vanish when a snapshot replaces them, so a result counts only if they are still in use. */
+  private async verifyCurrent(isRequested: boolean): Promise<KvorumError | undefined> {
+    const generation = this.options.generation();
+    if (generation === undefined) throw new KvorumError('UNAVAILABLE', 'the node is not a running member');
+    const checkCurrent = (): void => {
+      if (!this.isStopped && this.options.generation() === generation) return;
+      throw new KvorumError('UNAVAILABLE', 'the data of the node was replaced or closed');
+    };
+    this.options.report({ kind: 'scrubStarted', isRequested });
+    const corruption = await this.options.verify(async (bytes, busyMs) => {
+      checkCurrent();
+      await this.pause(bytes, busyMs);
+      checkCurrent();
+    });
+    checkCurrent();
+    return corruption;
+  }
+
+  private pause(bytes: number, busyMs: number): Promise<void> {
+    const { timers, config } = this.options;
+    this.runBytes += bytes;
+    this.totalBytes += bytes;
+    const delayMs = Math.max(
+      (1_000 * bytes) / config.rateBytesMax,
+      Math.min(pauseFactor * busyMs, pauseMsMax),
+    );
+    return new Promise((resolve) => {
+      this.endPause = resolve;
+      this.pauseTimer = timers.set(delayMs, resolve);
+    });
+  }
+
+  private reportPeriodically(): void {
+    this.reportTimer = this.options.timers.set(reportIntervalMs, () => {
+      for (const subscriber of [...(this.subscribers ?? []), ...this.waiting]) this.sendProgress(subscriber);
+      this.reportPeriodically();
+    });
+  }
+
+  private sendProgress(subscriber: Subscriber): void {
+    const state = this.waiting.has(subscriber) ? 'waiting' : 'running';
+    subscriber.send({ state, verifiedBytes: this.runBytes, problem: '' });
+  }
+
+  private clear(timer: TimerHandle | undefined): void {
+    if (timer !== undefined) this.options.timers.clear(timer);
+  }
+}

@@ -1,0 +1,65 @@
+// One scrub of a node's data: every block and record of the store, then every entry of the log.
+
+import { join } from 'node:path';
+import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { failureOf } from '../../kv/records/failure.js';
+import { recordKindOf, recordKinds } from '../../kv/records/kinds.js';
+import { isSealed } from '../../kv/records/record-check.js';
+import { rotten } from '../../kv/records/schema.js';
+import type { Raft } from '../../raft/raft.js';
+import type { LogEntry } from '../../raft/types.js';
+import { scrubStore } from '../../storage/level/scrub.js';
+import type { Wal } from '../../storage/wal/wal.js';
+
+/** The store and the log that a node uses. */
+export interface ScrubTarget {
+  readonly dataDirectory: string;
+  readonly storeName: string;
+  readonly raft: Pick<Raft, 'baseIndex' | 'lastIndex'>;
+  readonly wal: Pick<Wal, 'readEntries'>;
+}
+
+/** Awaited after each slice, with its size and the time that it held the event loop. Throws to abort. */
+export type Pace = (bytes: number, busyMs: number) => Promise<void>;
+
+const logSliceBytes = 256 * 1024;
+
+/** Resolves with the `CORRUPT` error for what it found. Rejects when it could not finish. */
+export async function verifyData(target: ScrubTarget, pace: Pace): Promise<KvorumError | undefined> {
+  const { dataDirectory, storeName: store } = target;
+  const path = join(dataDirectory, store);
+  const problem = await scrubStore(path, { problemOfRecord, pace });
+  if (problem === undefined) return await verifyLog(target, pace);
+  return new KvorumError('CORRUPT', `the store in ${path} is damaged: ${problem}`, {
+    details: { path, store },
+  });
+}
+
+/** A compaction copies a corrupt record into a block with a fresh checksum; only its own check shows it then. */
+function problemOfRecord(key: ByteString, value: Uint8Array): string | undefined {
+  const kind = recordKindOf(key);
+  if (kind === recordKinds.version) return failureOf(() => void kind.decode(key, value))?.message;
+  // Not decoded: a table also holds overwritten records, which may be of an older format.
+  return kind === undefined || isSealed(value) ? undefined : rotten(key).message;
+}
+
+async function verifyLog({ raft, wal }: ScrubTarget, pace: Pace): Promise<KvorumError | undefined> {
+  const { lastIndex } = raft;
+  for (let firstIndex = raft.baseIndex + 1; firstIndex <= lastIndex;) {
+    const request = { firstIndex, lastIndex, bytesMax: logSliceBytes };
+    const [error, entries] = await new Promise<[Error | undefined, readonly LogEntry[]]>((resolve) => {
+      wal.readEntries(request, (...result) => resolve(result));
+    });
+    if (KvorumError.is(error, 'CORRUPT')) return error;
+    if (error !== undefined) throw error;
+    // The rest is not durable yet, unless the log was cut beyond it meanwhile.
+    if (entries.length === 0 && firstIndex > raft.baseIndex) break;
+    firstIndex = Math.max(firstIndex + entries.length, raft.baseIndex + 1);
+    await pace(
+      entries.reduce((bytes, { payload }) => bytes + payload.length, 0),
+      0,
+    );
+  }
+  return undefined;
+}
