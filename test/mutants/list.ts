@@ -8,6 +8,7 @@ import { formatLevelMutants } from './format-levels.js';
 import { historyMutants } from './histories.js';
 import { intermediateMutants } from './intermediates.js';
 import { leaseMutants } from './leases.js';
+import { memberCommandMutants } from './member-commands.js';
 import { memberMutants } from './members.js';
 import { memoryMutants } from './memory.js';
 import type { LaterMutant, Mutant } from './mutant.js';
@@ -44,6 +45,7 @@ export const mutants: readonly Mutant[] = [
   ...intermediateMutants,
   ...historyMutants,
   ...memberMutants,
+  ...memberCommandMutants,
   ...restoreMutants,
 ];
 

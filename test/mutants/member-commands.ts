@@ -1,0 +1,130 @@
+// Mutants of the rules that keep a single membership command from stopping a cluster, and of its status.
+
+import type { Mutant } from './mutant.js';
+
+const nextMembers = 'server/members/next-members.ts';
+const transfers = 'server/members/leadership-transfers.ts';
+const commands = 'test/sim/member-commands.test.ts';
+const leadership = 'test/raft/applied-leadership.test.ts';
+
+export const memberCommandMutants: readonly Mutant[] = [
+  {
+    id: 'MC1',
+    name: 'a move counts on the voter that it moves',
+    test: { file: commands, name: 'is refused for either of two voters, unless the address stays the same' },
+    edits: [
+      {
+        file: nextMembers,
+        find: 'if (voters.length === 1) return [];',
+        replace: 'if (voters.length > 0) return [];',
+      },
+    ],
+  },
+  {
+    id: 'MC2',
+    name: 'a change counts on a response from before a move',
+    test: { file: commands, name: 'is not counted on by the remove that follows at once' },
+    edits: [{ file: 'server/members/member-changes.ts', find: 'if (!peers.isUp(peer) || ', replace: 'if (' }],
+  },
+  {
+    id: 'MC3',
+    name: 'a replacement takes the address of a voter that the majority needs',
+    test: {
+      file: 'test/server/next-members.test.ts',
+      name: 'does not take the address of a running voter that the majority needs',
+    },
+    edits: [{ file: nextMembers, find: ' || address === addressOf(voter)', replace: '' }],
+  },
+  {
+    id: 'MC4',
+    name: 'a newcomer votes once it has received the log, applied or not',
+    test: { file: commands, name: 'gets no vote, neither by itself nor on request' },
+    edits: [
+      {
+        file: 'server/members/newcomers.ts',
+        find: 'for (const { peer, appliedIndex } of',
+        replace: 'for (const { peer, matchIndex: appliedIndex } of',
+      },
+    ],
+  },
+  {
+    id: 'MC5',
+    name: 'a transfer stops writes before its target has applied the log',
+    test: { file: commands, name: 'is not handed leadership, and writes go on meanwhile' },
+    edits: [
+      {
+        file: transfers,
+        find: 'round: this.beginRound(nodeId) });',
+        replace: 'round: this.beginRound(nodeId) });\n    this.peerApplied(nodeId, raft.lastIndex);',
+      },
+    ],
+  },
+  {
+    id: 'MC6',
+    name: 'the target of a transfer campaigns with an unapplied log',
+    test: { file: leadership, name: 'the target of a transfer campaigns only once it has applied its log' },
+    edits: [
+      {
+        file: 'raft/transfer.ts',
+        find: 'if (state.apply.appliedIndex < state.commitIndex) return;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'MC7',
+    name: 'a leader chooses its successor by the received log alone',
+    test: { file: leadership, name: 'a leader hands over to the voter that has applied the most: c' },
+    edits: [{ file: 'raft/transfer.ts', find: 'one.appliedIndex - other.appliedIndex ||', replace: '' }],
+  },
+  {
+    id: 'MC8',
+    name: 'a voter with an apply backlog never campaigns',
+    test: {
+      file: leadership,
+      name: 'a voter with an apply backlog lets the others campaign first, for a limited time',
+    },
+    edits: [
+      { file: 'raft/election.ts', find: 'state.yieldsUntilMs ??= ', replace: 'state.yieldsUntilMs = ' },
+    ],
+  },
+  {
+    id: 'MC9',
+    name: 'the name of a replaced member means the old instance',
+    test: {
+      file: 'test/client/member-names.test.ts',
+      name: 'a name means the current instance in every change, within one deadline',
+    },
+    edits: [
+      {
+        file: 'client/members/names.ts',
+        find: 'return memberNamed(members, name)?.id ?? name;',
+        replace: 'return name;',
+      },
+    ],
+  },
+  {
+    id: 'MC10',
+    name: 'an empty data directory bootstraps a cluster without a cluster file',
+    test: {
+      file: 'test/cli/start-place.test.ts',
+      name: 'an empty data directory bootstraps no cluster without a cluster file',
+    },
+    edits: [
+      {
+        file: 'cli/commands/start-place.ts',
+        find: 'known === undefined && flags.join === undefined',
+        replace: "name === ''",
+      },
+    ],
+  },
+  {
+    id: 'MC11',
+    name: 'a voter that is connected and silent counts as available',
+    test: {
+      file: 'test/sim/status-health.test.ts',
+      name: 'the failures tolerated fall with each voter that is killed or frozen',
+    },
+    edits: [{ file: 'server/operate/health.ts', find: 'heardMs < sinceMs || ', replace: '' }],
+  },
+];
