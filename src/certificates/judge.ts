@@ -142,7 +142,10 @@ function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): I
   const identity = path === undefined ? undefined : identityAt(cluster, path);
   if (identity !== undefined && mapped.size === 1) return identity;
   const fact = mapped.size > 1 ? 'its names stand for several' : 'it has no URI of kvorum://';
-  throw refusalOf(leaf, `${fact}, so that nobody knows for whom it speaks`);
+  throw refusalOf(
+    leaf,
+    `${fact}, so that nobody knows for whom it speaks: give it one such URI, or one DNS name of tls.names`,
+  );
 }
 
 /** Why nobody with such a key is believed; `undefined`: the key is good enough. */

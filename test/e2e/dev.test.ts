@@ -1,6 +1,6 @@
 // `kvorum dev` as a user meets it: ready, usable, and never a process left behind.
 
-import { cpSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { freePorts } from '../../src/cli/local-cluster.js';
@@ -59,6 +59,7 @@ describe('kvorum dev', () => {
     await untilReady(dev);
     expect(dev.command.stdout()).toMatch(/ready after \d+\.\d s: 3 nodes, leader n[123]/);
     expect(dev.command.stdout()).toContain(dev.endpoints);
+    expect(readFileSync(join(folder, '.gitignore'), 'utf8')).toMatch(/^\*$/m);
 
     // The three commands it prints work as they stand.
     const commands = dev.command
