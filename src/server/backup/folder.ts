@@ -166,14 +166,7 @@ class FolderCopy {
     const copy = join(scratchDirectory, this.current.store);
     const state = await LegacyState.open({ original, copy, scratch: join(scratchDirectory, 'keys') });
     this.cleanups.push(() => state.close());
-    const { log, commitIndex } = this.openLog(state.appliedIndex);
-    if (log.baseIndex > state.appliedIndex) {
-      const files = readdirSync(original).filter((name) => name.endsWith('.log'));
-      throw new KvorumError(
-        'CORRUPT',
-        `the store ${original} is truncated (${files.join(', ') || 'its .log file is missing'}): it ends with entry ${state.appliedIndex}, and the log ${this.current.log} begins after entry ${log.baseIndex}`,
-      );
-    }
+    const { log, commitIndex } = blameStoreForGap(original, () => this.openLog(state.appliedIndex));
     await state.replay(log);
     return { state: state.savedState(currentOnly), commitIndex, parts: state.parts(currentOnly) };
   }
@@ -195,6 +188,19 @@ class FolderCopy {
     for (let cleanup = this.cleanups.pop(); cleanup !== undefined; cleanup = this.cleanups.pop()) {
       await cleanup();
     }
+  }
+}
+
+/** LevelDB takes a truncated file for a torn write and opens an older state, which the log no longer continues. */
+function blameStoreForGap<T>(store: string, openLog: () => T): T {
+  try {
+    return openLog();
+  } catch (cause) {
+    const gap = KvorumError.is(cause, 'CORRUPT') && /the log begins after entry .*/.exec(cause.message)?.[0];
+    if (typeof gap !== 'string') throw cause;
+    const files = readdirSync(store).filter((name) => name.endsWith('.log'));
+    const message = `the store ${store} is truncated (${files.join(', ') || 'its .log file is missing'}): ${gap}`;
+    throw new KvorumError('CORRUPT', message, { details: { path: store }, cause });
   }
 }
 

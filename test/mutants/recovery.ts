@@ -1,0 +1,101 @@
+// Mutants of disaster recovery: raised revisions, mirror take-over, unfinished restores and the migration.
+
+import type { KillingTest, Mutant } from './mutant.js';
+
+const raise = (name: string): KillingTest => ({ file: 'test/kv/raise-revision.test.ts', name });
+const model = raise('a raise changes only the revision, also after restarts, snapshots and restores');
+const mirror = (name: string): KillingTest => ({ file: 'test/cli/mirror.test.ts', name });
+const tookOver = mirror('a target that took over from a lost source is never overwritten');
+const guards = (name: string): KillingTest => ({ file: 'test/server/offline-guards.test.ts', name });
+const legacy = (name: string): KillingTest => ({ file: 'test/compat/legacy-reader.test.ts', name });
+
+const operation = 'kv/operations/cluster/raise-revision.ts';
+
+export const recoveryMutants: readonly Mutant[] = [
+  {
+    id: 'DR1',
+    name: 'a raise to a lower revision moves the revision',
+    test: model,
+    edits: [{ file: operation, find: 'if (revision > change.revision) ', replace: '' }],
+  },
+  {
+    id: 'DR2',
+    name: 'a store that ends in a raise is taken for corrupt',
+    test: model,
+    edits: [
+      { file: 'kv/state-machine.ts', find: 'if (mayEndGap(revision)) return done(undefined);', replace: '' },
+    ],
+  },
+  {
+    id: 'DR3',
+    name: 'a snapshot may skip any revisions',
+    test: raise('a snapshot that lacks the first revision after a raise is refused'),
+    edits: [{ file: 'kv/revision-gaps.ts', find: ' && revision % revisionStep === 0', replace: '' }],
+  },
+  {
+    id: 'DR4',
+    name: 'a raise is applied while nodes of the previous release may be members',
+    test: raise('a raise has no effect below format level 7'),
+    edits: [{ file: 'kv/format-level.ts', find: 'raiseRevision: 7,', replace: 'raiseRevision: 6,' }],
+  },
+  {
+    id: 'DR5',
+    name: 'a switch-over raises only to the last mirrored revision',
+    test: mirror('revisions and fencing tokens do not fall at a switch-over'),
+    edits: [
+      { file: 'server/backup/takeover.ts', find: ' + marginAfterLoss(lastKnown, Date.now())', replace: '' },
+    ],
+  },
+  {
+    id: 'DR6',
+    name: 'a mirror writes to a target that has taken over',
+    test: tookOver,
+    edits: [
+      {
+        file: 'cli/mirror/mirror.ts',
+        find: "if (found?.phase === 'released') throw releasedError(found);",
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'DR7',
+    name: 'a piece of a large revision is recorded as the whole of it',
+    test: mirror(
+      'a revision too large for one transaction is written in pieces, and again after an interruption',
+    ),
+    edits: [
+      { file: 'cli/mirror/mirror.ts', find: 'at === pieces.length - 1 ? after : between', replace: 'after' },
+    ],
+  },
+  {
+    id: 'DR8',
+    name: 'a mirror resumes over writes of clients of the target',
+    test: mirror('does not resume over what clients wrote to the target while it was stopped'),
+    edits: [{ file: 'cli/mirror/mirror.ts', find: 'await this.expectNoOtherWrites();', replace: '' }],
+  },
+  {
+    id: 'DR9',
+    name: 'an interrupted restore leaves a directory that looks new',
+    test: guards('a restore whose input ends early leaves a directory that does not start'),
+    edits: [{ file: 'server/backup/restore-node.ts', find: '  markRestore(disk);\n', replace: '' }],
+  },
+  {
+    id: 'DR10',
+    name: 'an offline backup does not hold the lock of the data directory',
+    test: guards('an offline backup and a node exclude each other'),
+    edits: [
+      {
+        file: 'storage/folder/folder-lock.ts',
+        find: "symlinkSync(realpathSync.native(file), join(scratch, 'LOCK'));",
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'DR11',
+    name: 'a migration executes a retry in the log a second time',
+    test: legacy('retries and commands of ended sessions in the log write nothing'),
+    edits: [{ file: 'legacy/sessions.ts', find: ' || session.executed.has(sequence)', replace: '' }],
+  },
+];

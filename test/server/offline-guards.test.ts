@@ -1,0 +1,65 @@
+// What protects a data directory while no node runs on it: the restore marker and the guard of an offline backup.
+
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { openBackupToRestore } from '../../src/server/backup/file.js';
+import { guardForReading } from '../../src/server/backup/read-guard.js';
+import { checkNoUnfinishedRestore } from '../../src/server/backup/restore-marker.js';
+import { restoreNode } from '../../src/server/backup/restore-node.js';
+import { systemEntropy } from '../../src/server/platform.js';
+import { NodeDisk } from '../../src/storage/disk/node-disk.js';
+import { lockDataFolder } from '../../src/storage/folder/folder-lock.js';
+import { LevelStores } from '../../src/storage/level/stores.js';
+
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
+});
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
+
+test('a restore whose input ends early leaves a directory that does not start', async () => {
+  const [disk, stores] = [new NodeDisk(directory), new LevelStores(directory)];
+  checkNoUnfinishedRestore(disk);
+  const node = { nodeId: 'n1', address: '127.0.0.1:1', others: [], entropy: systemEntropy };
+  await expect(restoreNode({ ...node, disk, stores, backup: Readable.from([]) })).rejects.toMatchObject({
+    code: 'CORRUPT',
+  });
+  await stores.closeAll();
+  expect(() => checkNoUnfinishedRestore(disk)).toThrow('did not finish');
+});
+
+test('an interruption while the backup is verified counts as an unfinished restore, a refusal does not', async () => {
+  const [file, data] = [join(directory, 'some.backup'), join(directory, 'data')];
+  writeFileSync(file, 'no backup');
+  await expect(openBackupToRestore(file, data, new AbortController().signal)).rejects.toMatchObject({
+    code: 'CORRUPT',
+  });
+  expect(existsSync(data)).toBe(false);
+  await expect(openBackupToRestore(file, data, AbortSignal.abort())).rejects.toMatchObject({
+    code: 'ABORTED',
+  });
+  expect(() => checkNoUnfinishedRestore(new NodeDisk(data))).toThrow('did not finish');
+});
+
+test('an offline backup and a node exclude each other', async () => {
+  const lock = await lockDataFolder(directory);
+  await expect(guardForReading(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
+  await lock.release();
+  const guard = await guardForReading(directory);
+  await expect(lockDataFolder(directory)).rejects.toMatchObject({ code: 'IDENTITY' });
+  await guard.release();
+  await (await lockDataFolder(directory)).release();
+});
+
+test('a directory that cannot be locked must not change while it is read', async () => {
+  writeFileSync(join(directory, 'current.json'), '1');
+  const guard = await guardForReading(directory);
+  expect(readdirSync(directory)).toEqual(['current.json']);
+  writeFileSync(join(directory, 'beside.backup'), '1');
+  await guard.verify();
+  writeFileSync(join(directory, 'current.json'), '22');
+  await expect(guard.verify()).rejects.toThrow('changed while it was read');
+});
