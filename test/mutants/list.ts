@@ -14,6 +14,7 @@ import { memoryMutants } from './memory.js';
 import type { LaterMutant, Mutant } from './mutant.js';
 import { principalMutants } from './principals.js';
 import { readLevelMutants } from './read-levels.js';
+import { recoveryMutants } from './recovery.js';
 import { replicationMutants } from './replication.js';
 import { requestPoolMutants } from './request-pool.js';
 import { restoreMutants } from './restores.js';
@@ -47,6 +48,7 @@ export const mutants: readonly Mutant[] = [
   ...memberMutants,
   ...memberCommandMutants,
   ...restoreMutants,
+  ...recoveryMutants,
 ];
 
 export const laterMutants: readonly LaterMutant[] = [];
