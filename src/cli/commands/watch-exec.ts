@@ -1,9 +1,9 @@
 // The command that `kvorum watch --exec` runs for each change. The change is in its environment, as far as it
 // fits there, and whole on its stdin.
 
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Entry } from '../../client/index.js';
+import type { Supervisor } from '../children/supervisor.js';
 import { decodeText, escapeKey, jsonOf } from '../terminal/escapes.js';
 import { exitCodes, Finding } from '../terminal/exit-codes.js';
 import { noticeToJson, type Notice } from './watch-notices.js';
@@ -25,19 +25,24 @@ interface Variables {
  * Resolves when the command has done its work; it need not read its stdin. Throws a `Finding` when it fails:
  * what it was run for is not done then.
  */
-export async function runFor(notice: Notice, command: string, connection: NodeJS.ProcessEnv): Promise<void> {
+export async function runFor(
+  notice: Notice,
+  command: string,
+  connection: NodeJS.ProcessEnv,
+  supervisor: Supervisor,
+): Promise<void> {
   const variables = variablesOf(notice);
-  const child = spawn(command, {
+  const child = supervisor.spawn(command, [], {
     shell: true,
     // So that it can ask the same cluster.
     env: { ...process.env, ...connection, ...variables },
     stdio: ['pipe', 'inherit', 'inherit'],
   });
-  child.stdin.on('error', () => undefined);
-  child.stdin.end(`${jsonOf(noticeToJson(notice))}\n`);
+  child.stdin?.on('error', () => undefined);
+  child.stdin?.end(`${jsonOf(noticeToJson(notice))}\n`);
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
   // What it left behind in the background may never read it.
-  child.stdin.destroy();
+  child.stdin?.destroy();
   if (code === 0) return;
   // Ctrl-C reaches the command too, and may reach it first.
   const isInterrupted = signal === 'SIGINT' || code === exitCodes.interrupted;

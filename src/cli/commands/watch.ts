@@ -3,6 +3,7 @@
 
 import type { Command } from 'commander';
 import type { KvorumClient, Watch, WatchOptions } from '../../client/index.js';
+import { Supervisor } from '../children/supervisor.js';
 import { jsonOf, parseKey } from '../terminal/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import {
@@ -52,13 +53,19 @@ function optionsOf(key: Uint8Array | undefined, flags: WatchFlags): WatchOptions
 
 async function follow(client: KvorumClient, options: WatchOptions, flags: WatchFlags): Promise<void> {
   const watch = client.watch(options);
+  await using supervisor = flags.exec === undefined ? undefined : new Supervisor();
   let endedBy: NodeJS.Signals | undefined;
-  // Nobody listens for a second signal: it ends the process at once.
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  // A repeated signal has no listener: it ends the process at once, and the watchdog kills the commands.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const) {
     process.once(signal, () => {
       endedBy = signal;
       watch.close();
+      supervisor?.forward(signal);
     });
+  }
+  if (supervisor !== undefined) {
+    for (const signal of ['SIGUSR1', 'SIGUSR2'] as const)
+      process.on(signal, () => supervisor.forward(signal));
   }
   // For programs there is only what they can read.
   const stalls = flags.json ? undefined : setInterval(tellerOfStalls(watch), lookMs);
@@ -78,7 +85,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
       if (batch.kind === 'changes') next = batch.revision;
       for (const notice of noticesOf(batch)) {
         if (endedBy !== undefined) return;
-        await tell(notice, flags);
+        await tell(notice, flags, supervisor);
       }
       if (!batch.more) next = batch.revision + 1;
     }
@@ -93,9 +100,10 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
   }
 }
 
-async function tell(notice: Notice, flags: WatchFlags): Promise<void> {
+async function tell(notice: Notice, flags: WatchFlags, supervisor: Supervisor | undefined): Promise<void> {
   const { exec, json } = flags;
-  if (exec !== undefined) await runFor(notice, exec, connectionVariables(flags));
+  if (exec !== undefined && supervisor !== undefined)
+    await runFor(notice, exec, connectionVariables(flags), supervisor);
   else if (json) await writeJson(noticeToJson(notice));
   else await writeLine(lineOf(notice));
 }

@@ -1,0 +1,105 @@
+// Runs users' commands for `lock`, `elect` and `watch --exec`. It forwards signals to all their processes,
+// waits for them, and leaves none running, even if kvorum itself is killed.
+
+import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isatty } from 'node:tty';
+import { processInfo, runningJobs, signalJob, type Job } from './job.js';
+import { Watchdog } from './watchdog.js';
+
+/** How long remaining processes may clean up after a signal, before they get the next stronger one. */
+const cleanupMs = 10_000;
+const pollMs = 25;
+/** Finished jobs are forgotten this often, before the system can reuse their ids. */
+const pruneMs = 1_000;
+
+/** A terminal sends these to its whole foreground group. */
+const keyboardSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT'];
+const endingSignals: readonly NodeJS.Signals[] = [...keyboardSignals, 'SIGHUP'];
+
+export class Supervisor implements AsyncDisposable {
+  /** Ctrl-Z and password prompts work only in the terminal's foreground group. Windows has no groups. */
+  readonly #sharesGroup = process.platform === 'win32' || [0, 1, 2].some((descriptor) => isatty(descriptor));
+  readonly #watchdog = new Watchdog();
+  readonly #pruning = setInterval(() => this.#prune(), pruneMs).unref();
+  /** The signals that the jobs have received. */
+  readonly #received = new Set<NodeJS.Signals>();
+  #jobs: readonly Job[] = [];
+
+  /** As `spawn` of Node. */
+  spawn(program: string, args: readonly string[], options: SpawnOptions): ChildProcess {
+    const marker = this.#sharesGroup ? `KVORUM_JOB_${randomBytes(8).toString('hex')}` : undefined;
+    const env = marker === undefined ? options.env : { ...options.env, [marker]: '1' };
+    const session = processInfo(process.pid)?.session;
+    const child = spawn(program, args, { ...options, env, detached: !this.#sharesGroup });
+    if (child.pid === undefined) return child;
+    const job: Job = { pid: child.pid, marker, session, hasExited: false };
+    this.#setJobs([...this.#jobs, job]);
+    child.once('exit', () => {
+      job.hasExited = true;
+      this.#setJobs(this.#jobs);
+    });
+    return child;
+  }
+
+  /** Passes on a signal that kvorum has received. */
+  forward(signal: NodeJS.Signals): void {
+    const isFromKeyboard =
+      keyboardSignals.includes(signal) && processInfo(process.pid)?.isForeground !== false;
+    if (this.#sharesGroup && isFromKeyboard) this.#received.add(signal);
+    else this.#send(signal);
+  }
+
+  /** Sends SIGTERM, and SIGKILL after `graceMs`. Resolves when no process is left. */
+  async terminate(graceMs: number): Promise<void> {
+    this.#send('SIGTERM');
+    await this.#killAfter(graceMs);
+  }
+
+  /** Ends what the commands have left running. Resolves when no process is left. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    // A further signal would interrupt the cleanup that an earlier one has started.
+    if (!this.#received.has('SIGTERM')) {
+      if (endingSignals.some((signal) => this.#received.has(signal))) await this.#waitForExit(cleanupMs);
+      this.#send('SIGTERM');
+    }
+    await this.#killAfter(cleanupMs);
+    clearInterval(this.#pruning);
+    this.#watchdog.close();
+  }
+
+  async #killAfter(graceMs: number): Promise<void> {
+    for (let waitMs = graceMs; !(await this.#waitForExit(waitMs)); waitMs = pollMs) this.#send('SIGKILL');
+  }
+
+  /** Returns whether all processes exited in time. */
+  async #waitForExit(timeMs: number): Promise<boolean> {
+    const deadlineMs = performance.now() + timeMs;
+    for (this.#prune(); this.#jobs.length > 0; this.#prune()) {
+      if (performance.now() >= deadlineMs) return false;
+      await sleep(pollMs);
+    }
+    return true;
+  }
+
+  #send(signal: NodeJS.Signals): void {
+    this.#received.add(signal);
+    for (const job of this.#jobs) {
+      signalJob(job, signal);
+      // A stopped process handles SIGTERM only after it continues.
+      if (signal === 'SIGTERM') signalJob(job, 'SIGCONT');
+    }
+  }
+
+  #prune(): void {
+    if (!this.#jobs.some(({ hasExited }) => hasExited)) return;
+    const running = runningJobs(this.#jobs);
+    if (running.length < this.#jobs.length) this.#setJobs(running);
+  }
+
+  #setJobs(jobs: readonly Job[]): void {
+    this.#jobs = jobs;
+    this.#watchdog.guard(jobs);
+  }
+}
