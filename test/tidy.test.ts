@@ -63,7 +63,7 @@ const importTable: Readonly<Record<string, FolderRule>> = {
     code: ['base', 'wire', 'certificates', 'backup'],
     types: ['kv'],
     files: [storeLimits, formatLevels],
-    modules: ['node:crypto', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
+    modules: ['node:async_hooks', 'node:crypto', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
   },
   sim: { code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client'], modules: [] },
   chaos: {
@@ -77,7 +77,13 @@ const importTable: Readonly<Record<string, FolderRule>> = {
   },
 };
 
-const entryPoints = ['src/client/index.ts', 'src/server/index.ts', 'src/sim/index.ts', 'src/cli/main.ts'];
+const entryPoints = [
+  'src/client/index.ts',
+  'src/server/index.ts',
+  'src/sim/index.ts',
+  'src/cli/main.ts',
+  'src/cli/children/watchdog-process.ts',
+];
 const pureFolders = ['raft', 'kv', 'wire'];
 const bannedInPureFolders = new Set(
   'Date process performance crypto setTimeout setInterval setImmediate queueMicrotask Promise'.split(' '),

@@ -41,6 +41,8 @@ export const errorCodes = {
   LEASE_LIMIT: { retryable: true },
   /** The lock that guards the write is not held any more by whoever sends it. Nothing was changed. */
   GUARD_FAILED: { retryable: false },
+  /** The function of `withLock` returned, but the lock had been lost while it ran. */
+  LOCK_LOST: { retryable: false },
   /**
    * The session or the lease belongs to somebody else, or the nodes let this client in no more. Nothing was
    * changed now.

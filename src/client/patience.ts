@@ -44,6 +44,12 @@ export class Patience {
     });
   }
 
+  /** Calls `listener` in the same step in which the wait ends. */
+  onEnd(listener: (error: KvorumError) => void): void {
+    if (this.#end === undefined) this.#waiting.add(listener);
+    else listener(this.#end);
+  }
+
   /** It is over now. */
   stop(error: KvorumError): void {
     this.#over(error);
@@ -62,15 +68,23 @@ export class Patience {
   }
 }
 
-/** What callers say of how long they wait. 0: not at all. `what`: that is waited for, for messages. */
-export function patienceOf(
-  engine: ClientEngine,
-  what: string,
-  { waitMs, signal }: { readonly waitMs: number | undefined; readonly signal: AbortSignal | undefined },
-): Patience {
+export interface WaitLimits {
+  /** 0: try once. */
+  readonly waitMs: number | undefined;
+  /** How long a single try may take. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** `what` names the recipe in messages. */
+export function patienceOf(engine: ClientEngine, what: string, limits: WaitLimits): Patience {
+  const { waitMs, timeoutMs, signal } = limits;
   const patience = new Patience();
   patience.endWith(signal, (cause) => new KvorumError('ABORTED', `${what} was aborted`, { cause }));
-  if (waitMs !== undefined) {
+  if (waitMs === 0) {
+    const message = `${what}: no response within ${timeoutMs} ms; check that a majority of the nodes runs`;
+    patience.endAfter(engine, timeoutMs, () => new KvorumError('UNAVAILABLE', message));
+  } else if (waitMs !== undefined) {
     const late = (): KvorumError => new KvorumError('TIMEOUT', `${what}: nothing came within ${waitMs} ms`);
     patience.endAfter(engine, waitMs, late);
   }

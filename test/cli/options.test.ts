@@ -141,6 +141,7 @@ describe('exit codes', () => {
       LEASE_NOT_FOUND: 1,
       LEASE_LIMIT: 5,
       GUARD_FAILED: 4,
+      LOCK_LOST: 8,
       DENIED: 7,
       RESULT_GONE: 1,
       COMPACTED: 1,

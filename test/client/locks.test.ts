@@ -7,6 +7,9 @@ import { Line } from '../../src/client/recipes/line.js';
 import { Patience } from '../../src/client/patience.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
 
+/** Enters a line and takes the lock without waiting for anybody. */
+const atOnce = { value: '', sampleSize: 4, awaitTurn: () => Promise.resolve() };
+
 describe('a lock', () => {
   test('is held by one at a time, in the order in which they came', () =>
     withCluster(async (kv, cluster) => {
@@ -112,7 +115,7 @@ describe('a lock', () => {
       patience.endWith(drawn.signal, () => refusal);
       let refuse = (): void => undefined;
       const answered = new Promise<void>((resolve) => (refuse = resolve));
-      const waiting = errorOf(new Line(kv, 'jobs', drawn, answered).wait('', () => [], patience));
+      const waiting = errorOf(new Line(kv, 'jobs', drawn, answered).wait(atOnce, patience));
       while ((await kv.count({ prefix: 'jobs/' })) === 0);
       controller.abort();
       refuse();
@@ -124,12 +127,12 @@ describe('a lock', () => {
     withCluster(async (kv) => {
       await using lease = await kv.lease({ ttlMs: 10_000 });
       const line = new Line(kv, 'jobs', lease);
-      const enter = (): Promise<number> => line.wait('', () => [], new Patience());
+      const enter = (): Promise<number> => line.wait(atOnce, new Patience());
       const first = await enter();
       await line.leave(first);
       const second = await enter();
       await line.leave(first);
-      expect((await line.look()).contenders).toMatchObject([{ token: second }]);
+      expect(await kv.range().all()).toMatchObject([{ createRevision: second }]);
     }));
 
   test('goes to the next one when its holder dies', () =>

@@ -150,7 +150,9 @@ test('the job of a worker that stands still is done by exactly one', async () =>
     await queue.push('job');
     const work = async (): Promise<void> => {
       await using own = slow.queue('jobs', { ttlMs });
-      await (await own.take({ waitMs: 4 * ttlMs })).done();
+      const job = await own.take({ waitMs: 4 * ttlMs });
+      await c.advance(3);
+      await job.done();
     };
     const { ending } = await stop(work());
     const job = await queue.take({ waitMs: 100 }).catch(() => undefined);

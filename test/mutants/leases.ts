@@ -225,7 +225,7 @@ export const leaseMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'client/recipes/locks.ts',
+        file: 'client/recipes/open-lock.ts',
         find: 'this.token = held.token;',
         replace: 'this.token = (held.lease as { token?: number }).token ??= held.token;',
       },

@@ -2,7 +2,7 @@
 // what is printed.
 
 import type { Command } from 'commander';
-import type { KvorumClient, Leader, Term } from '../../client/index.js';
+import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
 import { escapeBytes } from '../terminal/escapes.js';
 import { CommandEnd, Finding, UsageError } from '../terminal/exit-codes.js';
 import { guardText, parseText } from '../terminal/guard.js';
@@ -72,16 +72,20 @@ async function hold(
   const { ttl: ttlMs, wait: waitMs, shared, places } = flags;
   await interruptible(async (interruption) => {
     const { signal } = interruption;
-    await using lock = await client.lock(name, { ttlMs, waitMs, shared, places, signal });
-    let exitCode = 0;
-    if (command.length > 0) {
-      exitCode = await runWhileHeld(lock, command, connectionVariables(flags), interruption);
-    } else {
+    const run = async (lock: Term): Promise<number> => {
+      if (command.length > 0) return runWhileHeld(lock, command, connectionVariables(flags), interruption);
       await tell(lock, flags);
       await Promise.race([endOf(signal), endOf(lock.signal)]);
-    }
-    // Also when the command has ended by itself: nobody knows what it did without the lock.
-    if (!lock.isHeld) throw new Finding('lockLost', `the lock ${name} was lost`);
+      return 0;
+    };
+    const exitCode = await client
+      .withLock(name, run, { ttlMs, waitMs, shared, places, signal })
+      .catch((error: unknown) => {
+        // Also when the command has ended by itself: nobody knows what it did without the lock.
+        throw KvorumError.is(error, 'LOCK_LOST')
+          ? new Finding('lockLost', `the lock ${name} was lost`)
+          : error;
+      });
     if (exitCode !== 0) throw new CommandEnd(exitCode);
   });
 }

@@ -100,6 +100,7 @@ const exitCodeByError = {
   LEASE_NOT_FOUND: exitCodes.failure,
   LEASE_LIMIT: exitCodes.unavailable,
   GUARD_FAILED: exitCodes.conflict,
+  LOCK_LOST: exitCodes.lockLost,
   DENIED: exitCodes.denied,
   COMPACTED: exitCodes.failure,
   FUTURE_REVISION: exitCodes.failure,

@@ -35,6 +35,7 @@ const verdicts: Readonly<Record<ErrorCode, Verdict>> = {
   LEASE_NOT_FOUND: 'fail',
   LEASE_LIMIT: 'fail',
   GUARD_FAILED: 'fail',
+  LOCK_LOST: 'fail',
   // Of a lease; what is refused for its session: see `losesSession`.
   DENIED: 'fail',
   COMPACTED: 'fail',

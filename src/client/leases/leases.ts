@@ -8,7 +8,10 @@ import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Moment } from '../engine/liveness.js';
-import type { CallOptions, LeaseState, WriteOptions } from '../options.js';
+import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
+import { Patience } from '../patience.js';
+import { endSubscriptions } from '../watch/subscription.js';
+import { Holders } from './holders.js';
 import { LeaseKeeper } from './keeper.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
@@ -36,21 +39,39 @@ export interface TimedOptions extends WriteOptions {
 
 /** A client that is closed revokes its leases, and waits no longer for it. */
 const closeTimeoutMs = 1_000;
+/** How long `close` waits for the functions of `withLock` and `lead` to return. */
+const closeGraceMs = 4_000;
 /** Between two tries to register again. */
 const againMsMin = 100;
 const againMsMax = 2_000;
 
 const decoder = new TextDecoder();
 
+/** A lease that may exist at the cluster. `mayExist` resolves when the grant has succeeded or failed. */
+interface Revocable {
+  readonly id: LeaseId;
+  readonly mayExist: Promise<boolean>;
+}
+
 export class Leases {
+  /** The functions that run under locks of this client. */
+  readonly holders = new Holders();
   readonly #engine: ClientEngine;
   readonly #calls: ClusterCalls;
   readonly #keeper: LeaseKeeper;
   readonly #open = new Set<OpenLease>();
   /** Also those that have ended. */
   readonly #own = new WeakSet<LeaseState>();
+  /** Leases that are not open, but whose grant or revocation is under way. */
+  readonly #inFlight = new Set<Revocable>();
+  #closed: KvorumError | undefined;
   readonly #leaseCalls: LeaseCalls = {
-    revoke: (id, options) => this.#revoke(id, options),
+    revoke: (lease, options) =>
+      this.#whileInFlight(revocableOf(lease), async ({ id, mayExist }) => {
+        if (await mayExist) await this.#revoke(id, options);
+      }),
+    revokeAndCheck: (lease, guard, options) =>
+      this.#whileInFlight(revocableOf(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
     keys: (id, options) => this.keysOf(id, options),
     ended: (lease) => void this.#open.delete(lease),
   };
@@ -61,8 +82,9 @@ export class Leases {
     this.#keeper = new LeaseKeeper(engine);
   }
 
+  /** Whether `close` has anything to revoke. */
   get hasOpen(): boolean {
-    return this.#open.size > 0;
+    return this.#open.size + this.#inFlight.size > 0;
   }
 
   /** Whether it is a lease of this client, or was. */
@@ -77,11 +99,10 @@ export class Leases {
     for (;;) {
       const sent = this.#engine.moment();
       const leftMs = Math.max(1, Math.ceil(untilMs - sent.nowMs));
-      const id = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: leftMs });
-      if (id === undefined) continue;
-      const lease = this.#opened({ id, ttlMs, sent });
+      const open = (id: LeaseId): OpenLease => this.#opened({ id, ttlMs, sent });
+      const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: leftMs }, open);
       // If it took so long to be heard of that nothing is left of it: another one.
-      if (lease.isAlive) return lease;
+      if (lease?.isAlive === true) return lease;
     }
   }
 
@@ -90,6 +111,7 @@ export class Leases {
    * behind. Its `refusal` tells whether it was granted.
    */
   begin(ttlMs: number, options: TimedOptions): OpenLease {
+    if (this.#closed !== undefined) throw this.#closed;
     const [id, sent] = [this.#engine.drawId(), this.#engine.moment()];
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
     return this.#opened({ id, ttlMs, sent }, granting);
@@ -98,7 +120,7 @@ export class Leases {
   /** A lease that this client does not keep. */
   async grantUnkept(ttlMs: number, options: WriteOptions): Promise<LeaseId> {
     for (;;) {
-      const id = await this.#tryToGrant(ttlMs, options);
+      const id = await this.#tryToGrant(ttlMs, options, (granted) => granted);
       if (id !== undefined) return id;
     }
   }
@@ -144,15 +166,44 @@ export class Leases {
   }
 
   /**
-   * Ends them all: what was written under them is gone with the client, as far as the cluster can be reached.
+   * Revokes all leases, as far as the cluster can be reached. A lease under which a function of `withLock` or
+   * `lead` still runs is revoked once that has returned; if it does not return in time, the lease expires.
    */
   async close(): Promise<void> {
-    const open = [...this.#open];
     const closed = new KvorumError('CLOSED', 'the client was closed');
-    for (const lease of open) lease.close(closed);
-    const options = { timeoutMs: closeTimeoutMs };
-    const granted = open.filter(({ isGranted }) => isGranted);
-    await Promise.all(granted.map(({ id }) => this.#revoke(id, options).catch(() => undefined)));
+    this.#closed = closed;
+    const returns = this.holders.returnsByLease();
+    const leases = [...this.#inFlight, ...[...this.#open].map(revocableOf)];
+    for (const lease of [...this.#open]) lease.close(closed);
+    // A function may be waiting for a watch.
+    endSubscriptions(this.#engine, closed);
+    this.#engine.beginWait();
+    await Promise.allSettled(
+      leases.map(async ({ id, mayExist }) => {
+        const returned = returns.get(id);
+        if (returned !== undefined) await this.#within(closeGraceMs, returned, closed);
+        const revoked = mayExist.then((may) =>
+          may ? this.#revoke(id, { timeoutMs: closeTimeoutMs }) : undefined,
+        );
+        await this.#within(closeTimeoutMs, revoked, closed);
+      }),
+    );
+    this.#engine.endWait();
+  }
+
+  async #within(timeMs: number, awaited: Promise<unknown>, error: KvorumError): Promise<void> {
+    const patience = new Patience();
+    patience.endAfter(this.#engine, timeMs, () => error);
+    await patience.race(awaited).finally(() => patience.close());
+  }
+
+  async #whileInFlight<T>(lease: Revocable, action: (lease: Revocable) => Promise<T>): Promise<T> {
+    this.#inFlight.add(lease);
+    try {
+      return await action(lease);
+    } finally {
+      this.#inFlight.delete(lease);
+    }
   }
 
   #opened(
@@ -165,16 +216,43 @@ export class Leases {
     return lease;
   }
 
-  /** `undefined`: the id that was drawn is taken. */
-  async #tryToGrant(ttlMs: number, options: WriteOptions): Promise<LeaseId | undefined> {
-    const leaseId = this.#engine.drawId();
+  /** `undefined`: the id that was drawn is taken. `accept` takes the lease over before `close` could miss it. */
+  async #tryToGrant<T>(
+    ttlMs: number,
+    options: WriteOptions,
+    accept: (id: LeaseId) => T,
+  ): Promise<T | undefined> {
+    if (this.#closed !== undefined) throw this.#closed;
+    const id = this.#engine.drawId();
+    const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
+    const lease = { id, mayExist: granting.then(() => true, mayHaveBeenGranted) };
+    return this.#whileInFlight(lease, async () => {
+      try {
+        await granting;
+      } catch (error) {
+        if (KvorumError.is(error, 'CONFLICT')) return undefined;
+        // The caller never learns the id, so nobody else can revoke it.
+        if (mayHaveBeenGranted(error)) {
+          this.#whileInFlight(lease, () => this.#revoke(id, { timeoutMs: closeTimeoutMs })).catch(
+            () => undefined,
+          );
+        }
+        throw error;
+      }
+      if (this.#closed !== undefined) throw this.#closed;
+      return accept(id);
+    });
+  }
+
+  async #revokeAndCheck(leaseId: LeaseId, guard: Guard, options: CallOptions): Promise<boolean> {
     try {
-      await this.#calls.write({ kind: 'grantLease', leaseId, ttlMs }, options);
-      return leaseId;
+      await this.#calls.write({ kind: 'revokeLease', leaseId }, { ...options, guard });
+      return true;
     } catch (error) {
-      if (KvorumError.is(error, 'CONFLICT')) return undefined;
-      throw error;
+      if (!KvorumError.is(error, 'GUARD_FAILED') && !KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
     }
+    await this.#revoke(leaseId, options);
+    return false;
   }
 
   async #revoke(leaseId: LeaseId, options: WriteOptions): Promise<void> {
@@ -187,12 +265,23 @@ export class Leases {
   }
 }
 
+function revocableOf({ id, refusal }: OpenLease): Revocable {
+  return { id, mayExist: refusal.then((error) => error === undefined || mayHaveBeenGranted(error)) };
+}
+
+/** After CONFLICT the id is that of another lease, which must not be revoked. */
+function mayHaveBeenGranted(error: unknown): boolean {
+  return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CONFLICT';
+}
+
 class KeptRegistration implements Registration {
   readonly #engine: ClientEngine;
   readonly #register: RegisterFunction;
   readonly #grant: () => Promise<OpenLease>;
   readonly #lost = { cancel: (): void => void this.#begin() };
   #lease: OpenLease | undefined;
+  /** The next lease, while the function registers under it. */
+  #next: OpenLease | undefined;
   #isClosed = false;
   #failures = 0;
 
@@ -214,7 +303,7 @@ class KeptRegistration implements Registration {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    const lease = this.#lease;
+    const lease = this.#lease ?? this.#next;
     if (lease === undefined) return;
     stopListening(lease.signal, this.#lost);
     this.#lease = undefined;
@@ -242,8 +331,10 @@ class KeptRegistration implements Registration {
     let lease: OpenLease | undefined;
     try {
       lease = await this.#grant();
-      await this.#register(lease);
+      this.#next = lease;
+      if (!this.#isClosed) await this.#register(lease);
       if (lease.isAlive && !this.#isClosed) {
+        this.#next = undefined;
         this.#hold(lease);
         return;
       }

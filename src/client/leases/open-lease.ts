@@ -5,13 +5,16 @@ import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type Moment } from '../engine/liveness.js';
 import type { Alarm } from '../engine/timer-queue.js';
-import type { CallOptions, WriteOptions } from '../options.js';
+import type { CallOptions, Guard, WriteOptions } from '../options.js';
 import type { KeptLease, LeaseKeeper } from './keeper.js';
 import type { Lease } from './types.js';
 
 /** What a lease asks of the cluster. */
 export interface LeaseCalls {
-  revoke(id: LeaseId, options: WriteOptions): Promise<void>;
+  /** Waits for the response to the grant first. */
+  revoke(lease: OpenLease, options: WriteOptions): Promise<void>;
+  /** As `revoke`, whether or not the guard holds. Resolves with whether it did. */
+  revokeAndCheck(lease: OpenLease, guard: Guard, options: CallOptions): Promise<boolean>;
   keys(id: LeaseId, options: CallOptions): Promise<readonly string[]>;
   /** It is not kept any more. */
   ended(lease: OpenLease): void;
@@ -111,13 +114,21 @@ export class OpenLease implements Lease, KeptLease {
     // Whoever works under it stops first. Not with a guard: left unkept, it would end whatever that says.
     if (options.guard === undefined) this.close(revoked);
     try {
-      if ((await this.refusal) === undefined) await this.#calls.revoke(this.id, options);
+      await this.#calls.revoke(this, options);
     } catch (error) {
       const isRefused = KvorumError.is(error) && error.outcome === 'none';
       if (!isRefused) this.close(revoked);
       throw error;
     }
     this.close(revoked);
+  }
+
+  /** Revokes the lease of a lock. Resolves with whether the lock's key existed until then. */
+  revokeAndCheck(guard: Guard, options: CallOptions): Promise<boolean> {
+    const isAlive = this.isAlive;
+    this.close(new KvorumError('LEASE_NOT_FOUND', `lease ${this.id} was revoked`));
+    if (isAlive) return this.#calls.revokeAndCheck(this, guard, options);
+    return this.#calls.revoke(this, options).then(() => false);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

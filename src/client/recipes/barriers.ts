@@ -1,57 +1,87 @@
-// Barriers: nobody goes on before all have come. Each puts a key there and follows what happens to the
-// others; as everybody is told every change in the same order, all see the moment at which they were enough,
-// however soon the first ones have left again.
+// Barriers: no party passes before all have arrived. Each party writes a key and follows the changes under the
+// name. All see the same changes in the same order, so all see the moment at which the parties were complete,
+// however soon the first ones leave.
 
 import { KvorumError } from '../../base/errors.js';
+import type { ClientEngine } from '../engine/engine.js';
 import type { Kvorum } from '../kvorum.js';
-import type { LeaseState } from '../options.js';
-import { contendersOf, lookAt, type LineState } from './line.js';
+import type { LeaseState, WatchPosition } from '../options.js';
 import type { Patience } from '../patience.js';
+import { nextOrStall } from '../watch/stalls.js';
+import type { WatchEvent } from '../watch/types.js';
+import { contendersOf, lookAt, type LineState } from './line.js';
+import { commit, seenThrough } from './see-through.js';
 
-/** Resolves when so many stand at the barrier, this one included. Its key goes with the lease. */
-export async function awaitParties(
-  kv: Pick<Kvorum, 'txn' | 'range' | 'watch'>,
-  name: string,
-  parties: number,
-  lease: LeaseState,
-  patience: Patience,
-): Promise<void> {
+export interface Party {
+  readonly kv: Pick<Kvorum, 'txn' | 'range' | 'watch' | 'changesSince'>;
+  readonly engine: ClientEngine;
+  readonly name: string;
+  readonly parties: number;
+  /** Fail unless this arrival completes the barrier. */
+  readonly once: boolean;
+  /** The party's key goes with it. */
+  readonly lease: LeaseState;
+  readonly patience: Patience;
+}
+
+/** Resolves when so many stand at the barrier, this one included. */
+export async function awaitParties(party: Party): Promise<void> {
+  const { kv, name, parties, lease, patience } = party;
   const prefix = `${name}/`;
   const { contenders, revision } = await patience.race(arrive(kv, prefix, lease));
   const there = new Set(contenders.map(({ key }) => key));
   if (there.size >= parties) return;
-  const watch = kv.watch({ prefix, startAfter: revision, resync: false });
-  const complete = (async () => {
-    for await (const { events } of watch) {
-      for (const { keyText, entry } of events) {
-        if (entry === undefined) there.delete(keyText);
-        else if (contendersOf(prefix, [entry]).length > 0) there.add(keyText);
+  if (party.once) {
+    throw new KvorumError(
+      'TIMEOUT',
+      `barrier ${name}: ${there.size} of ${parties} parties are there, and waitMs is 0`,
+    );
+  }
+  for await (const { keyText, entry } of changesAfter(party, prefix, { revision })) {
+    if (entry === undefined) there.delete(keyText);
+    else if (contendersOf(prefix, [entry]).length > 0) there.add(keyText);
+    if (there.size >= parties) return;
+  }
+}
+
+/** Every change in order, from a watch, or by polling while the watch stalls. It ends only by throwing. */
+async function* changesAfter(
+  { kv, engine, patience }: Party,
+  prefix: string,
+  start: WatchPosition,
+): AsyncGenerator<WatchEvent> {
+  for (let position = start; ;) {
+    const watch = kv.watch({ prefix, startAfter: position, resync: false });
+    try {
+      for (;;) {
+        const batch = await patience.race(nextOrStall(engine, watch));
+        if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
+        if (batch === 'stalled') break;
+        yield* batch.events;
+        ({ position } = batch);
       }
-      if (there.size >= parties) return;
+    } finally {
+      watch.close();
     }
-    throw new KvorumError('CLOSED', 'the client was closed');
-  })();
-  try {
-    await patience.race(complete, () => watch.close());
-  } finally {
-    watch.close();
+    for (let more = true; more;) {
+      const page = await patience.race(kv.changesSince(position, { prefix, ...seenThrough }));
+      yield* page.events;
+      ({ position, more } = page);
+    }
   }
 }
 
 /** Who is there at the moment at which this one comes. */
-async function arrive(
-  kv: Pick<Kvorum, 'txn' | 'range'>,
-  prefix: string,
-  lease: LeaseState,
-): Promise<LineState> {
+async function arrive(kv: Party['kv'], prefix: string, lease: LeaseState): Promise<LineState> {
   const put = { put: `${prefix}${lease.id.toString(16)}`, value: '', lease };
   try {
     const { results, revision } = await kv.txn({ success: [put, { range: { prefix } }] });
     return { contenders: contendersOf(prefix, results[1]?.entries ?? []), revision };
   } catch (error) {
+    if (KvorumError.is(error, 'RESULT_GONE')) return lookAt(kv, prefix, { keysOnly: true });
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   }
   // There is more under the name, of whatever kind, than a transaction may read.
-  const { revision } = await kv.txn({ success: [put] });
+  const { revision } = await commit(kv, { success: [put] });
   return lookAt(kv, prefix, { revision, keysOnly: true });
 }

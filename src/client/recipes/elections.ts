@@ -2,12 +2,18 @@
 // work is done; everybody else can see who that is.
 
 import { KvorumError } from '../../base/errors.js';
-import { isAborted, reasonOf } from '../abort-signals.js';
+import type { Revision } from '../../kv/commands.js';
+import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
+import type { ClientEngine } from '../engine/engine.js';
 import type { Kvorum } from '../kvorum.js';
+import type { Holders } from '../leases/holders.js';
 import type { BytesLike } from '../options.js';
+import { Patience } from '../patience.js';
+import { nextOrStall } from '../watch/stalls.js';
 import type { Watch } from '../watch/types.js';
-import { contendersOf } from './line.js';
+import { contendersOf, lookAt, type LineState } from './line.js';
 import type { Locks } from './locks.js';
+import { seenThrough } from './see-through.js';
 import type { Leader, LeadFunction } from './types.js';
 
 /** What is wanted, as it was checked. */
@@ -19,29 +25,44 @@ export interface Candidacy {
 }
 
 /** Runs `fn` in each term of this candidate, until it has ended within one. */
-export async function lead<T>(locks: Locks, candidacy: Candidacy, fn: LeadFunction<T>): Promise<T> {
-  const { name, ttlMs, value, signal } = candidacy;
-  const wish = { name, ttlMs, lease: undefined, waitMs: undefined, signal };
+export async function lead<T>(
+  locks: Locks,
+  holders: Holders,
+  candidacy: Candidacy,
+  fn: LeadFunction<T>,
+): Promise<T> {
+  const { name, ttlMs, signal } = candidacy;
+  const value = bytesOf(candidacy.value);
+  const wish = {
+    name,
+    ttlMs,
+    lease: undefined,
+    waitMs: undefined,
+    signal,
+    mode: 'candidate',
+    value,
+  } as const;
+  const aborted = (cause: unknown): KvorumError =>
+    new KvorumError('ABORTED', `the candidacy for ${name} was aborted`, { cause });
   for (let isAgain = false; ; isAgain = true) {
-    const term = await locks.stand(wish, bytesOf(value), (before) => before.slice(-1), isAgain);
-    const stop = (): void => void term.release().catch(() => undefined);
-    signal?.addEventListener('abort', stop);
+    const term = await locks.stand(wish, isAgain);
+    // An abort only tells the function to stop. The key stays, and its lease is renewed, until it has returned.
+    const stop = { cancel: (cause: unknown): void => term.lose(aborted(cause)) };
+    if (signal !== undefined) listenTo(signal, stop);
     try {
       // Since it was elected others have had their turn, and `stop` hears of no abort before it listened.
-      if (!isAborted(signal)) {
-        const given = await fn(term);
+      if (!isAborted(signal) && term.isHeld) {
+        const given = await holders.run(term, () => fn(term));
         if (term.isHeld) return given;
       }
     } catch (error) {
       // What it was doing ended with its term.
       if (term.isHeld) throw error;
     } finally {
-      signal?.removeEventListener('abort', stop);
+      if (signal !== undefined) stopListening(signal, stop);
       await term[Symbol.asyncDispose]();
     }
-    if (isAborted(signal)) {
-      throw new KvorumError('ABORTED', `the candidacy for ${name} was aborted`, { cause: reasonOf(signal) });
-    }
+    if (isAborted(signal)) throw aborted(reasonOf(signal));
   }
 }
 
@@ -50,41 +71,77 @@ function bytesOf(value: BytesLike): string | Uint8Array {
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }
 
+interface Observer {
+  readonly kv: Pick<Kvorum, 'watch' | 'range'>;
+  readonly engine: ClientEngine;
+  readonly name: string;
+  readonly signal: AbortSignal | undefined;
+}
+
 /** Each leader from the one of now on, and `undefined` when there is none. */
-export function leaders(
-  kv: Pick<Kvorum, 'watch'>,
-  name: string,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<Leader | undefined, void, undefined> {
-  const prefix = `${name}/`;
-  let watch: Watch | undefined;
-  const generator = follow(prefix, () => (watch = kv.watch({ prefix, current: true, signal })));
+export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, void, undefined> {
+  const returned = new Patience();
+  const generator = changesOfLeader(observer, returned);
   const finish = generator.return.bind(generator);
-  // A generator queues `return` behind a pending `next`, which would wait for the next change of leader.
+  // A generator queues `return` behind a pending `next`, which would wait for the next leader.
   generator.return = (value) => {
-    watch?.close();
+    returned.stop(new KvorumError('CLOSED', 'the loop over leaders was left'));
     return finish(value);
   };
   return generator;
 }
 
-async function* follow(
-  prefix: string,
-  openWatch: () => Watch,
+async function* changesOfLeader(
+  observer: Observer,
+  patience: Patience,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
-  const candidates = new Map<string, Leader['entry']>();
-  /** That was told last; 0: nobody leads. */
+  /** Of the leader that was reported last; 0: none. */
   let token: number | undefined;
-  for await (const { kind, events, isFirst, more } of openWatch()) {
-    if (kind === 'resync' && isFirst) candidates.clear();
-    for (const { keyText, entry } of events) {
-      if (entry === undefined) candidates.delete(keyText);
-      else candidates.set(keyText, entry);
+  let newest: Revision = 0;
+  try {
+    for await (const { contenders, revision } of statesOf(observer, patience)) {
+      // After a poll, the next watch may start on a node that lags behind it.
+      if (revision < newest) continue;
+      newest = revision;
+      const [first] = contenders;
+      if ((first?.token ?? 0) === token) continue;
+      token = first?.token ?? 0;
+      yield first && { token: first.token, leaseId: first.entry.leaseId, entry: first.entry };
     }
-    if (more) continue;
-    const [first] = contendersOf(prefix, [...candidates.values()]);
-    if ((first?.token ?? 0) === token) continue;
-    token = first?.token ?? 0;
-    yield first && { token: first.token, leaseId: first.entry.leaseId, entry: first.entry };
+  } catch (error) {
+    // As with a watch, closing ends the loop without an error.
+    if (!KvorumError.is(error, 'CLOSED')) throw error;
+  }
+}
+
+/** The candidates after each change, from a watch, or by polling while the watch stalls. */
+async function* statesOf(
+  { kv, engine, name, signal }: Observer,
+  patience: Patience,
+): AsyncGenerator<LineState> {
+  const prefix = `${name}/`;
+  const candidates = new Map<string, Leader['entry']>();
+  const open = (): Watch => kv.watch({ prefix, current: true, signal });
+  let watch = open();
+  try {
+    for (;;) {
+      const batch = await patience.race(nextOrStall(engine, watch));
+      if (batch === undefined) return;
+      if (batch === 'stalled') {
+        watch.close();
+        yield await patience.race(lookAt(kv, prefix, { ...seenThrough, signal }));
+        watch = open();
+        continue;
+      }
+      if (batch.kind === 'resync' && batch.isFirst) candidates.clear();
+      for (const { keyText, entry } of batch.events) {
+        if (entry === undefined) candidates.delete(keyText);
+        else candidates.set(keyText, entry);
+      }
+      if (!batch.more)
+        yield { contenders: contendersOf(prefix, [...candidates.values()]), revision: batch.revision };
+    }
+  } finally {
+    watch.close();
   }
 }

@@ -30,16 +30,22 @@ export interface LineState {
 }
 
 /** What is asked of the cluster. */
-export type LineCalls = Pick<Kvorum, 'txn' | 'delete' | 'range' | 'watch'>;
-
-/** Who of those before must leave first; when one of them does it is asked again. Nobody: it is its turn. */
-export type Blockers = (before: readonly Contender[]) => readonly Contender[];
+export type LineCalls = Pick<Kvorum, 'txn' | 'delete' | 'range' | 'watch' | 'changesSince'>;
 
 /** A place that was taken. */
-interface Place {
+export interface Place {
   readonly token: Revision;
-  /** Of the line with its own key. `alone`: nobody else was there; `unseen`: it is still to be looked at. */
-  readonly state: LineState | 'alone' | 'unseen';
+  /** Some of the contenders at that revision, or all of them; `undefined`: none were read. */
+  readonly sample?: { readonly contenders: readonly Contender[]; readonly isComplete: boolean };
+}
+
+/** How a contender enters the line and waits in it. */
+export interface Entrance {
+  readonly value: BytesLike;
+  /** How many keys under the name are read on entry; 0: none. */
+  readonly sampleSize: number;
+  /** Resolves when the contender has the lock. */
+  awaitTurn(place: Place): Promise<void>;
 }
 
 /** No place was taken: its key was there already. */
@@ -73,65 +79,65 @@ export class Line {
   }
 
   /** Resolves with the token when it has what it is in line for. What fails has left the line, or will. */
-  async wait(value: BytesLike, blockers: Blockers, patience: Patience): Promise<Revision> {
-    const entering = this.#enter(value);
+  async wait(entrance: Entrance, patience: Patience): Promise<Revision> {
+    const entering = this.#enter(entrance);
     this.#entering = entering;
     try {
-      const { token, state } = await patience.race(entering);
+      const place = await patience.race(entering);
       // Its id could be that of somebody else's lease.
       await patience.race(this.#granted);
-      if (state === 'alone') return token;
-      const first = state === 'unseen' ? await patience.race(this.look()) : state;
-      await this.#awaitTurn(token, first, blockers, patience);
-      return token;
+      await entrance.awaitTurn(place);
+      return place.token;
     } catch (error) {
       void entering.then(({ token }) => this.leave(token)).catch(() => undefined);
       throw error;
     }
   }
 
-  look(): Promise<LineState> {
-    return lookAt(this.#kv, this.#prefix, seenThrough);
-  }
-
-  /** Does nothing to a later stay in line by the same lease. */
-  async leave(token: Revision): Promise<void> {
+  /**
+   * Does nothing to a later stay in line by the same lease. Resolves with false if the key was certainly gone
+   * already.
+   */
+  async leave(token: Revision): Promise<boolean> {
     const { key } = this;
+    let mayHaveDeleted: boolean;
     try {
       // Most keys are as they were created, and a plain delete is a tenth quicker than a transaction.
       await this.#kv.delete(key, { ifRevision: token, timeoutMs: seenThrough.timeoutMs });
-      return;
+      return true;
     } catch (error) {
-      if (!KvorumError.is(error, 'CONFLICT') && !isUncertain(error, this.#lease)) throw error;
+      mayHaveDeleted = !KvorumError.is(error, 'CONFLICT');
+      if (mayHaveDeleted && !isUncertain(error, this.#lease)) throw error;
     }
     const leaving = { compare: [{ key, createRevision: token }], success: [{ delete: key }] };
-    await seeThrough(this.#kv, leaving, this.#lease);
+    const { succeeded } = await seeThrough(this.#kv, leaving, this.#lease);
+    return succeeded || mayHaveDeleted;
   }
 
-  async #enter(value: BytesLike): Promise<Place> {
-    // There is more under the name, of whatever kind, than a transaction may read.
-    let isCrowded = false;
+  async #enter({ value, sampleSize }: Entrance): Promise<Place> {
+    let readsNothing = sampleSize === 0;
     for (;;) {
       try {
-        const found = await (isCrowded ? this.#enterUnseen(value) : this.#enterAndLook(value));
+        const found = await (readsNothing ? this.#enterUnseen(value) : this.#enterAndLook(value, sampleSize));
         if ('token' in found) return found;
         // Of an earlier stay, which is about to be deleted. To take it over would be to lose it with that.
         if (found.earlier !== undefined) await this.leave(found.earlier.createRevision);
       } catch (error) {
-        if (isCrowded || !KvorumError.is(error, 'TOO_LARGE')) throw error;
-        isCrowded = true;
+        if (readsNothing || !KvorumError.is(error, 'TOO_LARGE')) throw error;
+        // There is more under the name, of whatever kind, than a transaction may read.
+        readsNothing = true;
       }
     }
   }
 
   /** Most locks are free: then there is nothing to be read for the answer, which takes half as long. */
-  async #enterAndLook(value: BytesLike): Promise<Place | Occupied> {
+  async #enterAndLook(value: BytesLike, limit: number): Promise<Place | Occupied> {
     const key = this.key;
     const prefix = this.#prefix;
     const put: PutStep = { put: key, value, lease: this.#lease };
     const join: Transaction = {
       compare: [{ key, exists: false }],
-      success: [put, { range: { prefix } }],
+      success: [put, { range: { prefix, limit } }],
       failure: [{ get: key }],
     };
     const {
@@ -143,11 +149,11 @@ export class Line {
       { compare: [{ prefix, exists: false }], success: [put], failure: [{ transaction: join }] },
       this.#lease,
     );
-    if (isAlone) return { token: revision, state: 'alone' };
+    if (isAlone) return { token: revision, sample: { contenders: [], isComplete: true } };
     const { succeeded, results } = defined(outer[0]?.transaction, 'what became of a place in line');
     if (!succeeded) return { earlier: results[0]?.entry };
-    const contenders = contendersOf(prefix, results[1]?.entries ?? []);
-    return { token: revision, state: { contenders, revision } };
+    const { entries = [], more = false } = results[1] ?? {};
+    return { token: revision, sample: { contenders: contendersOf(prefix, entries), isComplete: !more } };
   }
 
   async #enterUnseen(value: BytesLike): Promise<Place | Occupied> {
@@ -158,42 +164,7 @@ export class Line {
       { compare: [{ key, exists: false }], success: [put], failure: [{ get: key }] },
       this.#lease,
     );
-    return succeeded ? { token: revision, state: 'unseen' } : { earlier: results[0]?.entry };
-  }
-
-  async #awaitTurn(token: Revision, first: LineState, blockers: Blockers, patience: Patience): Promise<void> {
-    for (let state = first; ; state = await patience.race(this.look())) {
-      const { contenders, revision } = state;
-      const own = contenders.findIndex((contender) => contender.key === this.key);
-      if (contenders[own]?.token !== token) {
-        const fact = `the key ${JSON.stringify(this.key)}, by which this client stood in line, was deleted`;
-        throw new KvorumError('GUARD_FAILED', fact);
-      }
-      const before = blockers(contenders.slice(0, own));
-      if (before.length === 0) return;
-      await this.#awaitLeaving(before, revision, patience);
-    }
-  }
-
-  /** Until one of them, who was there at the revision, has left or may have. */
-  async #awaitLeaving(before: readonly Contender[], revision: Revision, patience: Patience): Promise<void> {
-    const [only] = before;
-    const isOne = before.length === 1 && only !== undefined;
-    const selection = isOne ? { key: only.key } : { prefix: this.#prefix };
-    // Whoever waits is next: nothing else than this takes time until it has it.
-    const soon = { filter: 'deletes', readFrom: 'leader' } as const;
-    const watch = this.#kv.watch({ ...selection, startAfter: revision, ...soon });
-    const left = (async () => {
-      for await (const { kind, events } of watch) {
-        if (kind === 'resync') return;
-        if (events.some(({ keyText }) => before.some(({ key }) => key === keyText))) return;
-      }
-    })();
-    try {
-      await patience.race(left, () => watch.close());
-    } finally {
-      watch.close();
-    }
+    return succeeded ? { token: revision } : { earlier: results[0]?.entry };
   }
 }
 
@@ -213,7 +184,7 @@ function isPlace(prefix: string, { keyText, leaseId }: Entry): boolean {
 export async function lookAt(
   kv: Pick<Kvorum, 'range'>,
   prefix: string,
-  options: Pick<RangeOptions, 'keysOnly' | 'revision' | 'timeoutMs'>,
+  options: Pick<RangeOptions, 'keysOnly' | 'revision' | 'timeoutMs' | 'signal'>,
 ): Promise<LineState> {
   const range = kv.range({ prefix, ...options });
   const places: Entry[] = [];

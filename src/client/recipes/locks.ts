@@ -2,15 +2,20 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { listenTo, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
+import { enclosingLocks, type HeldLock } from '../leases/holders.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import { isLate } from '../leases/timed-keys.js';
-import type { CallOptions, Guard, LeaseState } from '../options.js';
-import { Line, type Blockers, type Contender, type LineCalls } from './line.js';
+import { platform } from '../links/platform.js';
+import type { Guard, LeaseState } from '../options.js';
 import { Patience } from '../patience.js';
+import { Line, type Contender, type LineCalls, type Place } from './line.js';
+import { LocalWaiters } from './local-waiters.js';
+import { placesOf, type LockMode, type Mode } from './modes.js';
+import { OpenLock } from './open-lock.js';
 import { Turns } from './turns.js';
 import type { Lock } from './types.js';
+import { Waiter } from './waiter.js';
 
 /** What is wanted, as it was checked. */
 export interface LockWish {
@@ -23,8 +28,11 @@ export interface LockWish {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Who may hold it at the same time. As text it is the value of a key in line. */
-export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
+/** A lock or a candidacy, with the value of its key. */
+export interface Contention extends Omit<LockWish, 'mode'> {
+  readonly mode: Mode;
+  readonly value: string | Uint8Array;
+}
 
 export interface LocksCalls {
   readonly kv: LineCalls;
@@ -34,14 +42,15 @@ export interface LocksCalls {
   begin(ttlMs: number): OpenLease;
 }
 
-const defaultReleaseMs = 10_000;
-/** In place of the error that says so: to make one takes 30 µs, and mostly nobody asks for it. */
-const released = Symbol('released');
+/** An entering contender reads this many keys beyond its places, which covers a short line in one request. */
+const sampleExtra = 3;
 
 export class Locks {
   readonly #engine: ClientEngine;
   readonly #calls: LocksCalls;
   readonly #turns = new Turns();
+  /** By lock name, while a call waits. */
+  readonly #local = new Map<string, LocalWaiters>();
   /** By their keys: attempts that were given up and are still entering. Each has a write under way. */
   readonly #abandoned = new Map<string, Promise<unknown>>();
   /** By their keys; no more than the leases of this client may have keys. */
@@ -52,8 +61,8 @@ export class Locks {
     this.#calls = calls;
   }
 
-  async take(wish: LockWish): Promise<Lock> {
-    return this.stand(wish, wish.mode, blockersOf(wish.name, wish.mode));
+  async take(wish: LockWish): Promise<OpenLock> {
+    return this.stand({ ...wish, value: wish.mode });
   }
 
   async takeIfFree(wish: LockWish): Promise<Lock | undefined> {
@@ -72,15 +81,8 @@ export class Locks {
     if (lock?.token === token) lock.lose(error);
   }
 
-  /**
-   * `value`: of the key in line. `isAgain`: it has stood there before, and an outage is no reason to give up.
-   */
-  async stand(
-    wish: Omit<LockWish, 'mode'>,
-    value: string | Uint8Array,
-    blockers: Blockers,
-    isAgain = false,
-  ): Promise<OpenLock> {
+  /** `isAgain`: it has stood there before, and an outage is no reason to give up. */
+  async stand(wish: Contention, isAgain = false): Promise<OpenLock> {
     const { name, waitMs, signal } = wish;
     const patience = new Patience();
     try {
@@ -91,13 +93,13 @@ export class Locks {
         );
       }
       if (patience.end !== undefined) throw patience.end;
-      if (wish.lease !== undefined) return await this.#standWith(wish.lease, wish, value, blockers, patience);
+      if (wish.lease !== undefined) return await this.#standWith(wish.lease, wish, patience);
       let hasStood = isAgain;
       for (;;) {
         // The lease and the place in line are asked for together.
         const lease = this.#calls.begin(wish.ttlMs);
         try {
-          return await this.#standWith(lease, wish, value, blockers, patience, lease);
+          return await this.#standWith(lease, wish, patience, lease);
         } catch (error) {
           // To be seen before the lease is given up.
           const isLost = !lease.isAlive || KvorumError.is(error, 'LEASE_NOT_FOUND');
@@ -117,12 +119,11 @@ export class Locks {
 
   async #standWith(
     lease: LeaseState,
-    { name, waitMs }: Omit<LockWish, 'mode'>,
-    value: string | Uint8Array,
-    blockers: Blockers,
+    wish: Contention,
     waiting: Patience,
     own?: OpenLease,
   ): Promise<OpenLock> {
+    const { name, waitMs } = wish;
     const line = new Line(this.#calls.kv, name, lease, own?.refusal);
     const patience = new Patience();
     const lost = (cause: unknown): KvorumError => {
@@ -139,12 +140,7 @@ export class Locks {
         const { timeoutMs } = this.#calls;
         patience.endAfter(this.#engine, timeoutMs, () => unansweredError(name, timeoutMs));
       }
-      const awaited = this.#inLine(
-        line,
-        value,
-        waitMs === 0 ? onlyIfFree(name, blockers) : blockers,
-        patience,
-      );
+      const awaited = this.#inLine(line, wish, patience);
       const token = await waiting.race(awaited, () => patience.stop(waiting.end ?? lost(undefined)));
       const left = (): void => this.#turns.leave(line.key);
       const ended = (): void => void this.#held.delete(line.key);
@@ -157,19 +153,15 @@ export class Locks {
   }
 
   /** Tasks that use one lease have one key in line: they take turns. */
-  async #inLine(
-    line: Line,
-    value: string | Uint8Array,
-    blockers: Blockers,
-    patience: Patience,
-  ): Promise<Revision> {
+  async #inLine(line: Line, wish: Contention, patience: Patience): Promise<Revision> {
     const { key } = line;
+    if (this.#turns.isTaken(key)) warnIfNested(wish.name);
     await this.#turns.take(key, patience);
     try {
       // Not waited for as a turn: whoever only tries would take it for a task that wants the lock.
       const abandoned = this.#abandoned.get(key);
       if (abandoned !== undefined) await patience.race(abandoned);
-      return await line.wait(value, blockers, patience);
+      return await this.#enterAndWait(line, wish, patience);
     } catch (error) {
       const forget = (): void => void this.#abandoned.delete(key);
       if (line.entering !== undefined) this.#abandoned.set(key, line.entering.then(forget, forget));
@@ -177,6 +169,57 @@ export class Locks {
       throw error;
     }
   }
+
+  async #enterAndWait(line: Line, wish: Contention, patience: Patience): Promise<Revision> {
+    const { name, mode, value, waitMs } = wish;
+    const local = this.#local.get(name) ?? new LocalWaiters(name);
+    const onBlocked = ({ token }: Contender): void => {
+      if (waitMs === 0) throw heldError(name, `it is held under token ${token}`, { waitMs, token });
+      warnIfNested(name);
+    };
+    const awaitTurn = async (place: Place): Promise<void> => {
+      const [{ kv }, { key }] = [this.#calls, line];
+      const waiter = new Waiter(
+        { kv, engine: this.#engine, name, key, mode, local, patience, onBlocked },
+        place,
+      );
+      const isLong = place.sample?.isComplete === false && mode !== 'shared';
+      if (waitMs === 0) return waiter.wait(isLong);
+      const own = { token: place.token, mode };
+      try {
+        const sleeps = local.add(own);
+        if (sleeps) {
+          warnIfNested(name);
+          await local.sleep(own, patience);
+        }
+        await waiter.wait(sleeps || isLong);
+      } finally {
+        local.remove(own);
+      }
+    };
+    // Behind other calls of this client it will sleep, and what it could read now would be outdated by then.
+    const isBehind = waitMs !== 0 && mode !== 'shared' && local.calls >= placesOf(mode);
+    const sampleSize = isBehind ? 0 : placesOf(mode) + sampleExtra;
+    this.#local.set(name, local);
+    local.calls++;
+    try {
+      return await line.wait({ value, sampleSize, awaitTurn }, patience);
+    } finally {
+      if (--local.calls === 0) this.#local.delete(name);
+    }
+  }
+}
+
+const warned = new WeakSet<HeldLock>();
+
+/** Only a warning, because the function need not await the inner call, and then there is no deadlock. */
+function warnIfNested(name: string): void {
+  const outer = enclosingLocks().find((lock) => lock.name === name && lock.isHeld);
+  if (outer === undefined || warned.has(outer)) return;
+  warned.add(outer);
+  platform.warn(
+    `lock ${name} is requested inside the function that holds it; locks are not reentrant, so awaiting it there is a deadlock`,
+  );
 }
 
 function unansweredError(name: string, timeoutMs: number): KvorumError {
@@ -204,141 +247,4 @@ function triesAgain(refusal: KvorumError | undefined, isLost: boolean, hasStood:
 
 function isClosed({ end }: OpenLease): boolean {
   return KvorumError.is(end, 'CLOSED');
-}
-
-/** Whoever does not wait. */
-function onlyIfFree(name: string, blockers: Blockers): Blockers {
-  return (before) => {
-    const [holder] = blockers(before);
-    if (holder === undefined) return [];
-    throw heldError(name, `it is held under token ${holder.token}`, { waitMs: 0, token: holder.token });
-  };
-}
-
-function blockersOf(name: string, mode: LockMode): Blockers {
-  return (before) => {
-    for (const contender of before) checkMode(name, mode, modeOf(contender));
-    if (mode === 'exclusive') return before.slice(-1);
-    if (mode === 'shared') return before.filter((one) => modeOf(one) !== 'shared').slice(-1);
-    return before.length < Number(mode.slice('places '.length)) ? [] : before;
-  };
-}
-
-/** Keys of etcd's own recipes have no value: their locks are exclusive. */
-function modeOf({ entry }: Contender): string {
-  return entry.text() || 'exclusive';
-}
-
-function checkMode(name: string, mode: string, other: string): void {
-  const isSemaphore = mode.startsWith('places') || other.startsWith('places');
-  if (!isSemaphore || mode === other) return;
-  const words = (one: string): string => (one.startsWith('places') ? one.replace('places', 'places:') : one);
-  const message = `lock ${name}: it is used with ${words(other)}, and was asked for with ${words(mode)}`;
-  throw new KvorumError('INVALID_ARGUMENT', `${message}; all must say the same`);
-}
-
-export class OpenLock implements Lock {
-  readonly name: string;
-  readonly token: Revision;
-  readonly lease: LeaseState;
-  readonly #engine: ClientEngine;
-  readonly #line: Line;
-  /** The lease, when it is for this lock alone. */
-  readonly #own: OpenLease | undefined;
-  /** The next task with this lease has its turn. */
-  readonly #left: () => void;
-  /** It is not held any more. */
-  readonly #ended: () => void;
-  readonly #lost = { cancel: (cause: unknown): void => this.#over(cause) };
-  /** Why it is not held any more. */
-  #end: unknown;
-  /** Made when somebody asks for its signal. */
-  #controller: AbortController | undefined;
-  #release: Promise<void> | undefined;
-
-  constructor(
-    engine: ClientEngine,
-    line: Line,
-    held: {
-      readonly name: string;
-      readonly token: Revision;
-      readonly lease: LeaseState;
-      readonly own: OpenLease | undefined;
-      readonly left: () => void;
-      readonly ended: () => void;
-    },
-  ) {
-    this.#engine = engine;
-    this.#line = line;
-    this.name = held.name;
-    this.token = held.token;
-    this.lease = held.lease;
-    this.#own = held.own;
-    this.#left = held.left;
-    this.#ended = held.ended;
-    listenTo(this.lease.signal, this.#lost);
-  }
-
-  get key(): string {
-    return this.#line.key;
-  }
-
-  get isHeld(): boolean {
-    return this.#end === undefined && this.lease.isAlive;
-  }
-
-  get signal(): AbortSignal {
-    if (this.#controller === undefined) {
-      this.#controller = new AbortController();
-      if (!this.isHeld) this.#controller.abort(this.#reason);
-    }
-    return this.#controller.signal;
-  }
-
-  async release(options: CallOptions = {}): Promise<void> {
-    const isFirst = this.#release === undefined;
-    // Whoever works under it stops first.
-    this.#over(released);
-    const time = { timeoutMs: options.timeoutMs, signal: options.signal };
-    this.#release ??= this.#own === undefined ? this.#line.leave(this.token) : this.#own.revoke(time);
-    if (isFirst) this.#release.then(this.#left, this.#left);
-    const patience = new Patience();
-    const { timeoutMs = defaultReleaseMs, signal } = options;
-    try {
-      const message = `release of lock ${this.name}`;
-      patience.endWith(signal, (cause) => unknownYet('ABORTED', `${message} was aborted`, cause));
-      patience.endAfter(this.#engine, timeoutMs, () =>
-        unknownYet('TIMEOUT', `${message}: no answer in time`),
-      );
-      await patience.race(this.#release);
-    } finally {
-      patience.close();
-    }
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.release().catch(() => undefined);
-  }
-
-  /** Its key is gone. Its lease and its turn last until it is released. */
-  lose(cause: KvorumError): void {
-    // Looks at the clock first: where the time of its lease is over, that is the reason.
-    if (this.isHeld) this.#over(cause);
-  }
-
-  #over(cause: unknown): void {
-    if (this.#end !== undefined) return;
-    this.#end = cause;
-    this.#ended();
-    stopListening(this.lease.signal, this.#lost);
-    this.#controller?.abort(this.#reason);
-  }
-
-  get #reason(): unknown {
-    return this.#end === released ? new KvorumError('ABORTED', `lock ${this.name} was released`) : this.#end;
-  }
-}
-
-function unknownYet(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
-  return new KvorumError(code, `${message}; it is tried on`, { outcome: 'unknown', cause });
 }

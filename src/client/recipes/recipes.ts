@@ -25,8 +25,10 @@ import { awaitParties } from './barriers.js';
 import { lead, leaders } from './elections.js';
 import { guardError } from './line.js';
 import { Locks, type LockWish } from './locks.js';
-import { patienceOf } from '../patience.js';
-import { OpenQueue } from './queues.js';
+import { patienceOf, type Patience } from '../patience.js';
+import { Dispatcher } from './queue/dispatcher.js';
+import { QueueKeys } from './queue/keys.js';
+import { OpenQueue } from './queue/queue.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './types.js';
 import { candidacyOf, defaultTtlMs, lockWishOf } from './wishes.js';
 
@@ -37,12 +39,16 @@ export class Recipes {
   readonly #engine: ClientEngine;
   readonly #leases: Leases;
   readonly #locks: Locks;
+  readonly #timeoutMs: number;
+  /** By TTL and queue name, while they have calls, jobs or a lease. */
+  readonly #dispatchers = new Map<string, Dispatcher>();
 
   /** `timeoutMs`: of a call of this client. */
   constructor(kv: Kvorum, engine: ClientEngine, leases: Leases, timeoutMs: number) {
     this.#kv = kv;
     this.#engine = engine;
     this.#leases = leases;
+    this.#timeoutMs = timeoutMs;
     this.#locks = new Locks(engine, { kv, timeoutMs, begin: (ttlMs) => leases.begin(ttlMs, timeOf(ttlMs)) });
   }
 
@@ -57,34 +63,50 @@ export class Recipes {
   async withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions): Promise<T> {
     const wish = this.#wishOf(name, check.optionsOf(options, 'lock'));
     check.functionOf(fn, 'withLock');
-    await using lock = await this.#locks.take(wish);
-    return await fn(lock);
+    const lock = await this.#locks.take(wish);
+    let result: T;
+    try {
+      if (!lock.isHeld) throw lock.loss;
+      result = await this.#leases.holders.run(lock, () => fn(lock));
+    } finally {
+      await lock[Symbol.asyncDispose]();
+    }
+    const cause = lock.loss;
+    if (cause === undefined) return result;
+    const message = `lock ${name} was lost while its function ran, so another holder may have run at the same time`;
+    const details = { operation: 'withLock', name, token: lock.token };
+    throw new KvorumError('LOCK_LOST', message, { outcome: 'unknown', details, cause });
   }
 
   async lead<T>(name: string, fn: LeadFunction<T>, options: LeadOptions): Promise<T> {
     const candidacy = candidacyOf(name, check.optionsOf(options, 'lead'));
     check.functionOf(fn, 'lead');
-    return lead(this.#locks, candidacy, fn);
+    return lead(this.#locks, this.#leases.holders, candidacy, fn);
   }
 
   leader(name: string, options: LeaderOptions): AsyncGenerator<Leader | undefined, void> {
     const signal = check.signalOf(check.optionsOf(options, 'leader').signal);
     tryToListen(signal);
-    return leaders(this.#kv, check.lockNameOf(name), signal);
+    return leaders({ kv: this.#kv, engine: this.#engine, name: check.lockNameOf(name), signal });
   }
 
   async barrier(name: string, options: BarrierOptions): Promise<void> {
     const given = check.optionsOf(options, 'barrier');
     const [place, parties] = [check.lockNameOf(name), check.partiesOf(given.parties)];
     const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.ttlOf(given.ttlMs);
-    const patience = patienceOf(this.#engine, `barrier ${name}`, {
-      waitMs: check.waitOf(given.waitMs),
-      signal: check.signalOf(given.signal),
-    });
+    const patience = this.#patienceOf(`barrier ${name}`, given);
     try {
-      await using lease = await this.#grant(ttlMs);
+      if (patience.end !== undefined) throw patience.end;
+      const granting = this.#grant(ttlMs);
+      const revokeLate = (): void =>
+        void granting.then(
+          (late) => late[Symbol.asyncDispose](),
+          () => undefined,
+        );
+      await using lease = await patience.race(granting, revokeLate);
       patience.endWith(lease.signal, () => lease.end ?? new KvorumError('CLOSED', 'the client was closed'));
-      await awaitParties(this.#kv, place, parties, lease, patience);
+      const once = given.waitMs === 0;
+      await awaitParties({ kv: this.#kv, engine: this.#engine, name: place, parties, once, lease, patience });
     } finally {
       patience.close();
     }
@@ -93,18 +115,14 @@ export class Recipes {
   queue(name: string, options: QueueOptions): Queue {
     const given = check.optionsOf(options, 'queue');
     const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.ttlOf(given.ttlMs);
+    const keys = new QueueKeys(check.queueNameOf(name));
     const calls = {
       kv: this.#kv,
-      grant: () => this.#grant(ttlMs),
-      patience: (wait: TakeOptions) => {
-        const { waitMs, signal } = check.optionsOf(wait, 'take');
-        return patienceOf(this.#engine, `queue ${name}`, {
-          waitMs: check.waitOf(waitMs),
-          signal: check.signalOf(signal),
-        });
-      },
+      keys,
+      dispatcher: () => this.#dispatcherOf(keys, ttlMs),
+      patience: (wait: TakeOptions) => this.#patienceOf(`queue ${name}`, check.optionsOf(wait, 'take')),
     };
-    return new OpenQueue(calls, check.queueNameOf(name));
+    return new OpenQueue(calls, name);
   }
 
   /** Ends the lock that the guard names, if this client holds it; gives the error of the write. */
@@ -119,6 +137,30 @@ export class Recipes {
     // Who uses one lease has one key in line, and only within one client do they take turns with it.
     if (wish.lease === undefined || this.#leases.owns(wish.lease)) return wish;
     throw check.invalid('lease must be what kv.lease of this client gives, not that of another client');
+  }
+
+  #patienceOf(what: string, { waitMs, signal }: TakeOptions): Patience {
+    const limits = {
+      waitMs: check.waitOf(waitMs),
+      timeoutMs: this.#timeoutMs,
+      signal: check.signalOf(signal),
+    };
+    return patienceOf(this.#engine, what, limits);
+  }
+
+  #dispatcherOf(keys: QueueKeys, ttlMs: number): Dispatcher {
+    const id = `${ttlMs} ${keys.prefix}`;
+    const dispatcher: Dispatcher =
+      this.#dispatchers.get(id) ??
+      new Dispatcher({
+        kv: this.#kv,
+        engine: this.#engine,
+        keys,
+        grant: () => this.#grant(ttlMs),
+        onRetired: () => void (this.#dispatchers.get(id) === dispatcher && this.#dispatchers.delete(id)),
+      });
+    this.#dispatchers.set(id, dispatcher);
+    return dispatcher;
   }
 
   #grant(ttlMs: number): Promise<OpenLease> {

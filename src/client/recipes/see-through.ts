@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import type { Kvorum } from '../kvorum.js';
-import type { LeaseState } from '../options.js';
+import type { LeaseState, WriteOptions } from '../options.js';
 import type { Transaction, TransactionResult } from '../transactions/types.js';
 
 export const seenThrough = { timeoutMs: timeoutMsMax };
@@ -30,4 +30,18 @@ export async function seeThrough(
 /** Whether it is open what became of a write under the lease, and still matters. */
 export function isUncertain(error: unknown, lease: LeaseState): boolean {
   return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED' && lease.isAlive;
+}
+
+/** As `txn`, for a caller that needs no results of the steps and so has no reason to fail with RESULT_GONE. */
+export async function commit(
+  kv: Pick<Kvorum, 'txn'>,
+  transaction: Transaction,
+  options?: WriteOptions,
+): Promise<Omit<TransactionResult, 'results'>> {
+  try {
+    return await kv.txn(transaction, options);
+  } catch (error) {
+    if (!KvorumError.is(error, 'RESULT_GONE')) throw error;
+    return { revision: Number(error.details['revision']), succeeded: error.details['succeeded'] === true };
+  }
 }

@@ -76,6 +76,13 @@ export type SubscriptionEngine = Pick<
   'alarm' | 'nodes' | 'nowMs' | 'openStream' | 'pause' | 'sawRevision'
 >;
 
+const openSubscriptions = new WeakMap<SubscriptionEngine, Set<Subscription>>();
+
+/** Ends all watches and live views of a client while its engine still runs. */
+export function endSubscriptions(engine: SubscriptionEngine, error: KvorumError): void {
+  for (const subscription of openSubscriptions.get(engine) ?? []) subscription.fail(error);
+}
+
 export class Subscription {
   private readonly engine: SubscriptionEngine;
   private readonly query: WatchQuery;
@@ -102,6 +109,7 @@ export class Subscription {
     this.sink = sink;
     this.place = query.from === 'place' ? query.place : undefined;
     this.silence = engine.alarm(() => this.listen());
+    openSubscriptions.set(engine, (openSubscriptions.get(engine) ?? new Set<Subscription>()).add(this));
     this.open();
   }
 
@@ -122,6 +130,12 @@ export class Subscription {
     this.silence.clear();
     this.stream?.close();
     this.stream = undefined;
+    openSubscriptions.get(this.engine)?.delete(this);
+  }
+
+  fail(error: KvorumError): void {
+    this.close();
+    this.sink.ended(error);
   }
 
   // ---- streams, one after the other
@@ -156,9 +170,7 @@ export class Subscription {
     this.leave(this.stream?.nodeId);
     const isStranger = code === 'UNSUPPORTED' && ++this.strangers < strangersMax;
     if (judge(code, false, false) === 'fail' && !isStranger) {
-      this.isClosed = true;
-      this.state = 'ended';
-      this.sink.ended(error);
+      this.fail(error);
       return;
     }
     this.state = 'stalled';

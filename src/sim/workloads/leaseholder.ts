@@ -86,6 +86,7 @@ export class Leaseholder {
       if (KvorumError.is(answer)) return this.after(againMs, () => this.begin());
       const calls = {
         revoke: () => Promise.resolve(),
+        revokeAndCheck: () => Promise.resolve(true),
         keys: () => Promise.resolve([]),
         ended: () => this.ended(),
       };

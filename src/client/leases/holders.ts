@@ -1,0 +1,54 @@
+// Tracks the functions that run while a lock is held (`withLock`, `lead`), and which of them the current call
+// comes from.
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { LeaseId } from '../../kv/commands.js';
+import type { LeaseState } from '../options.js';
+
+export interface HeldLock {
+  readonly name: string;
+  readonly lease: LeaseState;
+  readonly isHeld: boolean;
+}
+
+const context = new AsyncLocalStorage<readonly HeldLock[]>();
+/** The locks of all clients in this process whose functions have not returned. */
+const running = new Set<HeldLock>();
+
+/** The locks in whose functions the caller runs. */
+export function enclosingLocks(): readonly HeldLock[] {
+  return context.getStore()?.filter((lock) => running.has(lock)) ?? [];
+}
+
+/** The running functions of one client. */
+export class Holders {
+  /** Each promise resolves when the function has returned or thrown. */
+  readonly #returns = new Map<HeldLock, Promise<void>>();
+
+  async run<T>(lock: HeldLock, fn: () => Promise<T> | T): Promise<T> {
+    let returned = (): void => undefined;
+    this.#returns.set(lock, new Promise((resolve) => (returned = resolve)));
+    const locks = [...enclosingLocks(), lock];
+    running.add(lock);
+    try {
+      return await context.run(locks, fn);
+    } finally {
+      this.#returns.delete(lock);
+      running.delete(lock);
+      // While it is enabled, it slows down every promise of the process.
+      if (running.size === 0) context.disable();
+      returned();
+    }
+  }
+
+  /** When the functions under each lease have returned. Omits those that the caller itself runs in. */
+  returnsByLease(): ReadonlyMap<LeaseId, Promise<unknown>> {
+    const own = enclosingLocks();
+    const returns = new Map<LeaseId, Promise<unknown>>();
+    for (const [lock, returned] of this.#returns) {
+      const { id } = lock.lease;
+      if (!own.includes(lock)) returns.set(id, Promise.all([returns.get(id), returned]));
+    }
+    return returns;
+  }
+}

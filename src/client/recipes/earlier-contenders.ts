@@ -1,0 +1,93 @@
+// Two ways to find the contenders before a token without reading the whole line. Keys sort by lease id, not by
+// arrival, so no range selects them. Both results may include contenders that have left since, but never omit
+// one that is still there.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Revision } from '../../kv/commands.js';
+import type { Entry } from '../entry.js';
+import type { WatchPosition } from '../options.js';
+import type { Step } from '../transactions/types.js';
+import { contendersOf, lookAt, type Contender, type LineCalls } from './line.js';
+import { seenThrough } from './see-through.js';
+
+const hexDigits = [...'0123456789abcdef'];
+/** Lease ids have at most 14 digits, so the search must not go deeper. */
+const searchDepthMax = 13;
+/** If the search needs more requests, reading the line is cheaper. */
+const searchRequestsMax = 24;
+
+/**
+ * The contenders with a token in `from` .. `below - 1`, from the history of those revisions. `undefined`: that
+ * history is compacted, or has more than `changesMax` changes under the prefix.
+ */
+export async function arrivedBetween(
+  kv: LineCalls,
+  prefix: string,
+  { from, below }: { readonly from: Revision; readonly below: Revision },
+  changesMax: number,
+): Promise<readonly Contender[] | undefined> {
+  const entries = new Map<string, Entry>();
+  const limit = Math.min(below - from + 1, changesMax, 1_000);
+  let position: WatchPosition = { revision: from - 1 };
+  for (let read = 0; read < changesMax; read += limit) {
+    const page = await kv
+      .changesSince(position, { prefix, limit, ...seenThrough })
+      .catch((error: unknown) => {
+        if (!KvorumError.is(error, 'COMPACTED')) throw error;
+      });
+    if (page === undefined) return undefined;
+    for (const { keyText, entry } of page.events) {
+      if (entry === undefined) entries.delete(keyText);
+      else entries.set(keyText, entry);
+    }
+    ({ position } = page);
+    if (page.more && position.revision < below) continue;
+    return contendersOf(prefix, [...entries.values()]).filter(({ token }) => token >= from && token < below);
+  }
+  return undefined;
+}
+
+/**
+ * All contenders with a token below `below`. It splits the keys by the digits of their lease ids and reads only
+ * the parts that hold an older key, so a few old holders are found in a long line in a few requests.
+ */
+export async function olderThan(
+  kv: LineCalls,
+  prefix: string,
+  below: Revision,
+): Promise<readonly Contender[]> {
+  const entries = await search(kv, prefix, below).catch((error: unknown) => {
+    if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+  });
+  const found = entries ? contendersOf(prefix, entries) : (await lookAt(kv, prefix, seenThrough)).contenders;
+  return found.filter(({ token }) => token < below);
+}
+
+async function search(kv: LineCalls, prefix: string, below: Revision): Promise<Entry[] | undefined> {
+  const found: Entry[] = [];
+  const readIfOlder = (part: string): Step => ({
+    transaction: {
+      compare: [{ prefix: part, createRevision: { '>': below - 1 } }],
+      failure: [{ range: { prefix: part, limit: 1 } }],
+    },
+  });
+  /** Returns the parts of `stem` that must be split further. */
+  const split = async (stem: string): Promise<string[]> => {
+    const parts = hexDigits.map((digit) => stem + digit);
+    const { results } = await kv.txn({ success: [...parts.map(readIfOlder), { get: stem }] }, seenThrough);
+    const exact = results.at(-1)?.entry;
+    if (exact !== undefined) found.push(exact);
+    return parts.filter((_, at) => {
+      const { entries = [], more = false } = results[at]?.transaction?.results[0] ?? {};
+      if (!more) found.push(...entries);
+      return more;
+    });
+  };
+  let requests = 0;
+  for (let stems = [prefix], depth = 0; stems.length > 0; depth++) {
+    requests += stems.length;
+    if (requests > searchRequestsMax || depth > searchDepthMax) return undefined;
+    stems = (await Promise.all(stems.map(split))).flat();
+  }
+  return found;
+}

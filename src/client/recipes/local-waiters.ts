@@ -1,0 +1,61 @@
+// The calls of one client that wait for one lock. A waiter that is blocked by other waiters of the same client
+// cannot be next, so it sleeps without a watch or a request until they have acquired the lock or given up.
+
+import type { Revision } from '../../kv/commands.js';
+import type { Patience } from '../patience.js';
+import { checkMode, conflicts, placesOf, type Mode } from './modes.js';
+
+export interface LocalWaiter {
+  readonly token: Revision;
+  readonly mode: Mode;
+  /** Set while it sleeps. */
+  wake?: (() => void) | undefined;
+}
+
+export class LocalWaiters {
+  /** Calls under way, including those whose key is still being written. */
+  calls = 0;
+  /** No contender with a smaller token exists. Tokens only grow, so this stays true. */
+  clearBelow: Revision = 0;
+  readonly #name: string;
+  /** Ordered by token. */
+  readonly #waiters: LocalWaiter[] = [];
+
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /** Returns whether the waiter must sleep. Throws as `checkMode` does. */
+  add(waiter: LocalWaiter): boolean {
+    const at = this.#waiters.findLastIndex(({ token }) => token < waiter.token) + 1;
+    const previous = this.#waiters[at - 1];
+    if (previous !== undefined) checkMode(this.#name, waiter.mode, previous.mode);
+    this.#waiters.splice(at, 0, waiter);
+    for (const unblocked of this.#unblocked()) if (unblocked === waiter) return false;
+    return true;
+  }
+
+  sleep(waiter: LocalWaiter, patience: Patience): Promise<void> {
+    return patience.race(new Promise((resolve) => (waiter.wake = resolve)));
+  }
+
+  /** The waiter has acquired the lock or given up. */
+  remove(waiter: LocalWaiter): void {
+    const at = this.#waiters.indexOf(waiter);
+    if (at >= 0) this.#waiters.splice(at, 1);
+    for (const next of this.#unblocked()) {
+      next.wake?.();
+      next.wake = undefined;
+    }
+  }
+
+  /** The waiters at the front that the ones before them do not block. */
+  *#unblocked(): Generator<LocalWaiter> {
+    const [first] = this.#waiters;
+    if (first === undefined) return;
+    for (const [at, waiter] of this.#waiters.entries()) {
+      if (at >= placesOf(waiter.mode) && conflicts(waiter.mode, first.mode)) return;
+      yield waiter;
+    }
+  }
+}

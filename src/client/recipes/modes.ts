@@ -1,0 +1,43 @@
+// Lock modes: which earlier contenders keep a waiter from the lock.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Contender } from './line.js';
+
+/** Who may hold a lock at the same time. It is the value of the contender's key. */
+export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
+
+/** A candidate of an election is exclusive, and the value of its key is the application's. */
+export type Mode = LockMode | 'candidate';
+
+/** A waiter is blocked while at least this many earlier contenders conflict with it. */
+export function placesOf(mode: Mode): number {
+  return mode.startsWith('places') ? Number(mode.slice('places '.length)) : 1;
+}
+
+export function conflicts(mode: Mode, other: string): boolean {
+  return mode !== 'shared' || other !== 'shared';
+}
+
+/** The contenders that conflict with `mode`. Throws as `checkMode` does. */
+export function conflicting(
+  name: string,
+  mode: Mode,
+  contenders: readonly Contender[],
+): readonly Contender[] {
+  if (mode === 'candidate') return contenders;
+  return contenders.filter(({ entry }) => {
+    // Keys of etcd's own recipes have no value: their locks are exclusive.
+    const other = entry.text() || 'exclusive';
+    checkMode(name, mode, other);
+    return conflicts(mode, other);
+  });
+}
+
+/** Throws INVALID_ARGUMENT if the two disagree about the size of a semaphore. */
+export function checkMode(name: string, mode: Mode, other: string): void {
+  const isSemaphore = mode.startsWith('places') || other.startsWith('places');
+  if (!isSemaphore || mode === other || mode === 'candidate') return;
+  const words = (one: string): string => (one.startsWith('places') ? one.replace('places', 'places:') : one);
+  const message = `lock ${name}: it is used with ${words(other)}, and was asked for with ${words(mode)}`;
+  throw new KvorumError('INVALID_ARGUMENT', `${message}; all must say the same`);
+}

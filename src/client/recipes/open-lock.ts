@@ -1,0 +1,140 @@
+// A lock that is held: its signal, its release, and whether it was lost before that.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Revision } from '../../kv/commands.js';
+import { listenTo, stopListening } from '../abort-signals.js';
+import type { ClientEngine } from '../engine/engine.js';
+import type { OpenLease } from '../leases/open-lease.js';
+import type { CallOptions, LeaseState } from '../options.js';
+import { Patience } from '../patience.js';
+import type { Line } from './line.js';
+import type { Lock } from './types.js';
+
+const defaultReleaseMs = 10_000;
+/** In place of the error that says so: to make one takes 30 µs, and mostly nobody asks for it. */
+const released = Symbol('released');
+
+export class OpenLock implements Lock {
+  readonly name: string;
+  readonly token: Revision;
+  readonly lease: LeaseState;
+  readonly #engine: ClientEngine;
+  readonly #line: Line;
+  /** The lease, when it is for this lock alone. */
+  readonly #own: OpenLease | undefined;
+  /** The next task with this lease has its turn. */
+  readonly #left: () => void;
+  /** It is not held any more. */
+  readonly #ended: () => void;
+  readonly #lost = { cancel: (cause: unknown): void => this.#over(cause) };
+  /** Why it is not held any more. */
+  #end: unknown;
+  /** Made when somebody asks for its signal. */
+  #controller: AbortController | undefined;
+  #release: Promise<void> | undefined;
+  /** The release found that the key had been deleted. */
+  #wasDeleted = false;
+
+  constructor(
+    engine: ClientEngine,
+    line: Line,
+    held: {
+      readonly name: string;
+      readonly token: Revision;
+      readonly lease: LeaseState;
+      readonly own: OpenLease | undefined;
+      readonly left: () => void;
+      readonly ended: () => void;
+    },
+  ) {
+    this.#engine = engine;
+    this.#line = line;
+    this.name = held.name;
+    this.token = held.token;
+    this.lease = held.lease;
+    this.#own = held.own;
+    this.#left = held.left;
+    this.#ended = held.ended;
+    listenTo(this.lease.signal, this.#lost);
+    if (this.lease.signal.aborted) this.#over(this.lease.signal.reason);
+  }
+
+  get key(): string {
+    return this.#line.key;
+  }
+
+  get isHeld(): boolean {
+    return this.#end === undefined && this.lease.isAlive;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController();
+      if (!this.isHeld) this.#controller.abort(this.#reason);
+    }
+    return this.#controller.signal;
+  }
+
+  async release(options: CallOptions = {}): Promise<void> {
+    const isFirst = this.#release === undefined;
+    // Whoever works under it stops first. `isHeld` looks at the clock, so an expired lease is the reason.
+    if (this.isHeld) this.#over(released);
+    const time = { timeoutMs: options.timeoutMs, signal: options.signal };
+    this.#release ??= this.#deleteKey(time);
+    if (isFirst) this.#release.then(this.#left, this.#left);
+    const patience = new Patience();
+    const { timeoutMs = defaultReleaseMs, signal } = options;
+    try {
+      const message = `release of lock ${this.name}`;
+      patience.endWith(signal, (cause) => unknownYet('ABORTED', `${message} was aborted`, cause));
+      patience.endAfter(this.#engine, timeoutMs, () =>
+        unknownYet('TIMEOUT', `${message}: no answer in time`),
+      );
+      await patience.race(this.#release);
+    } finally {
+      patience.close();
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch(() => undefined);
+  }
+
+  /** Why the lock ended before it was released; `undefined` if it did not. Final after the release. */
+  get loss(): unknown {
+    if (this.#wasDeleted && this.#end === released) {
+      return new KvorumError('GUARD_FAILED', 'its key was deleted, or its lease was revoked');
+    }
+    return this.isHeld || this.#end === released ? undefined : this.#end;
+  }
+
+  /** Aborts the signal. The lease, the turn and, if it still exists, the key last until the release. */
+  lose(cause: KvorumError): void {
+    // Looks at the clock first: where the time of its lease is over, that is the reason.
+    if (this.isHeld) this.#over(cause);
+  }
+
+  async #deleteKey(options: CallOptions): Promise<void> {
+    const [began, remainingMs] = [this.#engine.moment(), this.lease.remainingMs];
+    const guard = { key: this.key, token: this.token };
+    const existed = await (this.#own?.revokeAndCheck(guard, options) ?? this.#line.leave(this.token));
+    // If the release outlasted the lease, the key may have expired after the holder was done.
+    this.#wasDeleted = !existed && this.#engine.elapsedMs(began) < remainingMs;
+  }
+
+  #over(cause: unknown): void {
+    if (this.#end !== undefined) return;
+    this.#end = cause;
+    this.#ended();
+    stopListening(this.lease.signal, this.#lost);
+    this.#controller?.abort(this.#reason);
+  }
+
+  get #reason(): unknown {
+    return this.#end === released ? new KvorumError('ABORTED', `lock ${this.name} was released`) : this.#end;
+  }
+}
+
+function unknownYet(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
+  return new KvorumError(code, `${message}; it is tried on`, { outcome: 'unknown', cause });
+}

@@ -1,0 +1,213 @@
+// Claims items of a queue without racing other clients for them. A client that finds no free item, or meets
+// another client, writes a waiting key. It leaves the oldest items to the waiting keys before its own and
+// claims the ones after them. All clients see the same changes in the same order, so they choose different
+// items.
+
+import { KvorumError } from '../../../base/errors.js';
+import type { Revision } from '../../../kv/commands.js';
+import type { ClientEngine } from '../../engine/engine.js';
+import type { Entry } from '../../entry.js';
+import type { Kvorum } from '../../kvorum.js';
+import type { LeaseState } from '../../options.js';
+import type { Patience } from '../../patience.js';
+import type { Step, Transaction } from '../../transactions/types.js';
+import { nextOrStall } from '../../watch/stalls.js';
+import { seeThrough } from '../see-through.js';
+import type { QueueKeys } from './keys.js';
+import { QueueView } from './view.js';
+
+export interface Claim {
+  readonly item: Entry;
+  readonly key: string;
+  readonly token: Revision;
+}
+
+/** One attempt to get items. */
+export interface Round {
+  readonly lease: LeaseState;
+  /** Ends when no call wants an item any more, or the lease is lost. */
+  readonly patience: Patience;
+  /** How many items are wanted at this moment. */
+  wanted(): number;
+  onWaiting(): void;
+  /** Called for each claim as soon as it has succeeded. */
+  onClaim(claim: Claim): void;
+}
+
+const pageKeysMin = 32;
+const pageKeysMax = 1_000;
+/** Three ranges of this size stay within what a transaction may read. */
+const pageBytesMax = 600_000;
+/** The clients ahead count as dead if they leave a free item alone for so long. */
+const overtakeMs = 500;
+
+export class Claimer {
+  readonly #kv: Pick<Kvorum, 'txn' | 'watch'>;
+  readonly #engine: ClientEngine;
+  readonly #keys: QueueKeys;
+  readonly #pageKeysMax: number;
+  /** How many items the last view had to skip. The next first page is sized by it. */
+  #skipped = 0;
+  /** The last round met another client or had to wait, so the next one starts with its waiting key. */
+  #isContended = false;
+  /** The value of a claim is its number, which tells it from other claims under the same lease. */
+  #claimCount = 0;
+
+  constructor(kv: Pick<Kvorum, 'txn' | 'watch'>, engine: ClientEngine, keys: QueueKeys) {
+    this.#kv = kv;
+    this.#engine = engine;
+    this.#keys = keys;
+    const keyBytes = new TextEncoder().encode(keys.prefix).length + 32;
+    this.#pageKeysMax = Math.min(pageKeysMax, Math.floor(pageBytesMax / keyBytes));
+  }
+
+  /** Reads until `count` items are free beyond the reserved ones, or to the end of the queue. */
+  async look(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
+    for (let limit = this.#firstPageKeys(count); view.hasMore && view.freeCount < view.reserved + count;) {
+      const { results, revision } = await this.#kv.txn({ success: view.nextPage(limit) });
+      view.addPage(results, revision, ownKey);
+      limit = Math.min(4 * limit, this.#pageKeysMax);
+    }
+    this.#skipped = view.claimedCount + view.reserved;
+    return view;
+  }
+
+  /** Claims some of the wanted items, waiting for them if necessary. It may get none. */
+  async take(round: Round): Promise<void> {
+    if (!this.#isContended) {
+      const view = await round.patience.race(this.look(round.wanted()));
+      if (view.freeCount > 0 && view.ahead.size === 0) {
+        this.#isContended = !(await this.claim(view.free.slice(0, round.wanted()), round));
+        return;
+      }
+    }
+    await this.#takeInTurn(round);
+  }
+
+  /** Resolves with whether all claims succeeded. The last one deletes `waitingKeys`, whatever its result. */
+  async claim(
+    ids: readonly string[],
+    { lease, onClaim }: Pick<Round, 'lease' | 'onClaim'>,
+    waitingKeys: readonly string[] = [],
+  ): Promise<boolean> {
+    const outcomes = await Promise.allSettled(
+      ids.map(async (id, at) => {
+        const deletes = at === ids.length - 1 ? waitingKeys.map((key) => ({ delete: key })) : [];
+        const claim = await this.#claimOne(id, lease, deletes);
+        if (claim !== undefined) onClaim(claim);
+        return claim !== undefined;
+      }),
+    );
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    return outcomes.every((outcome) => outcome.status === 'fulfilled' && outcome.value);
+  }
+
+  async #takeInTurn(round: Round): Promise<void> {
+    const { lease, patience } = round;
+    const count = round.wanted();
+    if (count === 0) return;
+    const key = this.#keys.waitingKey(count, lease.id);
+    try {
+      let view = new QueueView(this.#keys);
+      const success = [{ put: key, value: '', lease }, ...view.nextPage(this.#firstPageKeys(count))];
+      // Not raced: the key must not be written after it has been deleted below.
+      const { results, revision } = await seeThrough(this.#kv, { success }, lease);
+      view.addPage(results.slice(1), revision, key);
+      await patience.race(this.look(count, view, key));
+      this.#isContended = view.ahead.size > 0 || view.freeCount === 0;
+      let end = await this.#waitForItems(view, key, round);
+      while (end === 'stale') {
+        view = await patience.race(this.look(count, new QueueView(this.#keys), key));
+        // Polling restarts the timer of the wait, so a free item that was left alone is taken at once.
+        end =
+          view.freeCount > 0 && view.freeCount <= view.reserved
+            ? 'overdue'
+            : await this.#waitForItems(view, key, round);
+      }
+      if (end === 'overtaken') return;
+      const from = end === 'overdue' ? 0 : view.reserved;
+      const ids = view.free.slice(from, from + Math.min(count, round.wanted()));
+      const dead = end === 'overdue' ? [...view.ahead.keys()] : [];
+      if (!(await this.claim(ids, round, [key, ...dead]))) this.#isContended = true;
+      if (ids.length > 0) return;
+    } catch (error) {
+      await this.#withdraw(key, lease);
+      throw error;
+    }
+    await this.#withdraw(key, lease);
+  }
+
+  /**
+   * `ready`: an item is free beyond the reserved ones. `overdue`: the clients ahead do not take theirs.
+   * `overtaken`: another client has deleted the waiting key for that reason. `stale`: the view must be read
+   * again.
+   */
+  async #waitForItems(
+    view: QueueView,
+    key: string,
+    round: Round,
+  ): Promise<'ready' | 'overdue' | 'overtaken' | 'stale'> {
+    if (view.freeCount > view.reserved) return 'ready';
+    round.onWaiting();
+    const engine = this.#engine;
+    // A follower learns of an item later, and the clients behind this one would take newer items meanwhile.
+    const { prefix } = this.#keys;
+    const watch = this.#kv.watch({ prefix, startAfter: view.revision, keysOnly: true, readFrom: 'leader' });
+    let isOverdue = false;
+    const alarm = engine.alarm(() => {
+      isOverdue = true;
+      watch.close();
+    });
+    try {
+      for (let ahead = view.ahead.size; ; ahead = view.ahead.size) {
+        // Those further back wait longer, so that they do not all overtake at once.
+        if (view.freeCount === 0) alarm.clear();
+        else if (!alarm.isSet) alarm.set(engine.nowMs() + overtakeMs * Math.log2(1 + ahead));
+        const batch = await round.patience.race(nextOrStall(engine, watch));
+        if (batch === undefined && isOverdue) return 'overdue';
+        if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
+        if (batch === 'stalled' || batch.kind === 'resync') return 'stale';
+        for (const event of batch.events) view.apply(event);
+        if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key))
+          return 'overtaken';
+        if (!batch.more && view.freeCount > view.reserved) return 'ready';
+        if (view.ahead.size < ahead) alarm.clear();
+      }
+    } finally {
+      alarm.clear();
+      watch.close();
+    }
+  }
+
+  async #withdraw(key: string, lease: LeaseState): Promise<void> {
+    if (lease.isAlive)
+      await seeThrough(this.#kv, { success: [{ delete: key }] }, lease).catch(() => undefined);
+  }
+
+  /**
+   * `undefined`: another worker was faster. It is retried until its outcome is known, because a claim that its
+   * client does not know of would block the item for as long as the lease lives.
+   */
+  async #claimOne(id: string, lease: LeaseState, deletes: readonly Step[]): Promise<Claim | undefined> {
+    const [itemKey, key] = [`${this.#keys.items}${id}`, `${this.#keys.claims}${id}`];
+    const value = `${++this.#claimCount}`;
+    const read = [{ get: itemKey }, { get: key }];
+    const claiming: Transaction = {
+      compare: [
+        { key: itemKey, exists: true },
+        { key, exists: false },
+      ],
+      success: [{ put: key, value, lease }, ...read, ...deletes],
+      // An earlier attempt may have taken effect.
+      failure: [{ transaction: { compare: [{ key, leaseId: lease.id, value }], success: read } }, ...deletes],
+    };
+    const { succeeded, results } = await seeThrough(this.#kv, claiming, lease);
+    const found = succeeded ? results.slice(1) : (results[0]?.transaction?.results ?? []);
+    const [item, claim] = found.map((result) => result.entry);
+    return item === undefined || claim === undefined ? undefined : { item, key, token: claim.createRevision };
+  }
+
+  #firstPageKeys(count: number): number {
+    return Math.min(2 * (this.#skipped + count) + pageKeysMin, this.#pageKeysMax);
+  }
+}

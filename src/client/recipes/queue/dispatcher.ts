@@ -1,0 +1,238 @@
+// Serves the `take` calls of one client on one queue, in their order. It claims for all of them together under
+// one lease, and revokes the lease when no call waits and no job is open.
+
+import { KvorumError } from '../../../base/errors.js';
+import type { ClientEngine } from '../../engine/engine.js';
+import type { Alarm } from '../../engine/timer-queue.js';
+import type { Kvorum } from '../../kvorum.js';
+import type { OpenLease } from '../../leases/open-lease.js';
+import { isLate } from '../../leases/timed-keys.js';
+import { Patience } from '../../patience.js';
+import { Claimer, type Claim } from './claimer.js';
+import { OpenJob } from './job.js';
+import type { QueueKeys } from './keys.js';
+
+export interface DispatcherOptions {
+  readonly kv: Pick<Kvorum, 'txn' | 'watch'>;
+  readonly engine: ClientEngine;
+  readonly keys: QueueKeys;
+  grant(): Promise<OpenLease>;
+  /** The dispatcher holds nothing any more and must not be used again. */
+  onRetired(): void;
+}
+
+interface Taker {
+  /** The queue object that was called. */
+  readonly owner: object;
+  /** It has seen the queue without an item for it, and outlasts an outage from then on. */
+  hasWaited: boolean;
+  resolve(job: OpenJob | undefined): void;
+  reject(error: unknown): void;
+}
+
+/** An unused lease is kept this long for the next `take`. */
+const lingerMs = 1_000;
+/** The most items that one round claims. */
+const batchMax = 100;
+
+export class Dispatcher {
+  readonly #options: DispatcherOptions;
+  readonly #claimer: Claimer;
+  readonly #waiting = new Set<Taker>();
+  /** Calls with `waitMs: 0`. */
+  readonly #trying = new Set<Taker>();
+  /** The running loop of each of those two sets. */
+  readonly #loops = new Map<Set<Taker>, Promise<void>>();
+  /** Open jobs, with the queue object that took each. */
+  readonly #jobs = new Map<OpenJob, object>();
+  readonly #housekeeping: Alarm;
+  #lease: OpenLease | undefined;
+  #granting: Promise<OpenLease> | undefined;
+  /** Of the current round for the waiting calls. */
+  #round: Patience | undefined;
+  /** The current round has found no item and waits. */
+  #isWaiting = false;
+
+  constructor(options: DispatcherOptions) {
+    this.#options = options;
+    this.#claimer = new Claimer(options.kv, options.engine, options.keys);
+    this.#housekeeping = options.engine.alarm(() => void this.#keepHouse());
+  }
+
+  /** Resolves with `undefined` only if `once` is set and no item is free. */
+  take(owner: object, once: boolean, patience: Patience): Promise<OpenJob | undefined> {
+    const takers = once ? this.#trying : this.#waiting;
+    return new Promise((resolve, reject) => {
+      const taker: Taker = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
+      takers.add(taker);
+      // A taker leaves its set in the same step in which it is settled, so no job goes to one that gave up.
+      patience.onEnd((error) => this.#dismiss(takers, [taker], error));
+      if (!this.#loops.has(takers)) this.#loops.set(takers, this.#serve(takers));
+    });
+  }
+
+  /** Fails the calls of one queue object and gives back its jobs. */
+  async dispose(owner: object, error: KvorumError): Promise<void> {
+    for (const takers of [this.#waiting, this.#trying]) {
+      this.#dismiss(
+        takers,
+        [...takers].filter((taker) => taker.owner === owner),
+        error,
+      );
+    }
+    const jobs = [...this.#jobs].flatMap(([job, taker]) => (taker === owner ? [job] : []));
+    for (const job of jobs) job.abort(error);
+    if (this.#waiting.size + this.#trying.size > 0 || jobs.length < this.#jobs.size) {
+      await Promise.all(jobs.map((job) => job[Symbol.asyncDispose]()));
+    } else {
+      // Revoking the lease also removes a claim or a waiting key that is still under way.
+      await this.#retire();
+    }
+  }
+
+  async #serve(takers: Set<Taker>): Promise<void> {
+    // Calls that are made together are served together.
+    await Promise.resolve();
+    while (takers.size > 0) {
+      const served = [...takers];
+      let lease: OpenLease | undefined;
+      try {
+        if (takers === this.#trying) {
+          await this.#tryOnce(served.slice(0, batchMax), async () => (lease = await this.#leased()));
+        } else {
+          lease = await this.#leased();
+          await this.#waitForJobs(lease);
+        }
+      } catch (error) {
+        if (!KvorumError.is(error, 'CLOSED') && (lease?.isAlive === false || error === unwanted)) continue;
+        if (KvorumError.is(error, 'LEASE_NOT_FOUND')) lease?.gone();
+        else
+          this.#dismiss(
+            takers,
+            served.filter(({ hasWaited }) => !hasWaited || !isLate(error)),
+            error,
+          );
+      }
+    }
+    this.#loops.delete(takers);
+    this.#scheduleHousekeeping();
+  }
+
+  async #waitForJobs(lease: OpenLease): Promise<void> {
+    const takers = this.#waiting;
+    if (takers.size === 0) return;
+    const patience = new Patience();
+    this.#round = patience;
+    try {
+      patience.endWith(lease.signal, (cause) => cause as KvorumError);
+      await this.#claimer.take({
+        lease,
+        patience,
+        wanted: () => Math.min(takers.size, batchMax),
+        onWaiting: () => {
+          this.#isWaiting = true;
+          for (const taker of takers) taker.hasWaited = true;
+        },
+        onClaim: (claim) => this.#deliver(takers, claim, lease),
+      });
+    } finally {
+      this.#isWaiting = false;
+      patience.close();
+    }
+  }
+
+  async #tryOnce(takers: readonly Taker[], leased: () => Promise<OpenLease>): Promise<void> {
+    for (let hasLost = false; ; hasLost = true) {
+      const left = takers.filter((taker) => this.#trying.has(taker));
+      if (left.length === 0) return;
+      const { free, reserved } = await this.#claimer.look(hasLost ? batchMax : left.length);
+      for (const taker of left.slice(free.length)) if (this.#trying.delete(taker)) taker.resolve(undefined);
+      if (free.length === 0) return;
+      // After losing a race it moves away from the items that the other clients choose.
+      const spare = Math.max(0, free.length - left.length);
+      const from = hasLost ? this.#options.engine.drawId() % (spare + 1) : Math.min(reserved, spare);
+      const lease = await leased();
+      const onClaim = (claim: Claim): void => this.#deliver(this.#trying, claim, lease);
+      await this.#claimer.claim(free.slice(from, from + left.length), { lease, onClaim });
+    }
+  }
+
+  #deliver(takers: Set<Taker>, claim: Claim, lease: OpenLease): void {
+    // The claim goes with the lease, and another worker may have the item already.
+    if (!lease.isAlive) return;
+    const job = new OpenJob(this.#options.kv, claim, lease, (ended) => {
+      this.#jobs.delete(ended);
+      this.#scheduleHousekeeping();
+    });
+    const [taker] = takers;
+    this.#jobs.set(job, taker?.owner ?? this);
+    this.#scheduleHousekeeping();
+    if (taker === undefined) return void job[Symbol.asyncDispose]();
+    takers.delete(taker);
+    taker.resolve(job);
+  }
+
+  #dismiss(takers: Set<Taker>, dismissed: readonly Taker[], error: unknown): void {
+    for (const taker of dismissed) if (takers.delete(taker)) taker.reject(error);
+    if (this.#waiting.size === 0) this.#round?.stop(unwanted);
+  }
+
+  async #leased(): Promise<OpenLease> {
+    if (this.#lease?.isAlive === true) return this.#lease;
+    this.#granting ??= this.#grant().finally(() => (this.#granting = undefined));
+    return this.#granting;
+  }
+
+  async #grant(): Promise<OpenLease> {
+    const lease = await this.#options.grant();
+    this.#lease = lease;
+    const { signal } = lease;
+    signal.addEventListener('abort', () => {
+      const jobs = [...this.#jobs.keys()];
+      this.#jobs.clear();
+      for (const job of jobs) job.abort(signal.reason);
+      this.#scheduleHousekeeping();
+    });
+    return lease;
+  }
+
+  get #isIdle(): boolean {
+    return this.#loops.size + this.#jobs.size === 0;
+  }
+
+  #scheduleHousekeeping(): void {
+    const nowMs = this.#options.engine.nowMs();
+    if (this.#isIdle) this.#housekeeping.set(nowMs + lingerMs);
+    else if (!this.#housekeeping.isSet) this.#housekeeping.set(nowMs + (this.#lease?.ttlMs ?? lingerMs));
+  }
+
+  async #keepHouse(): Promise<void> {
+    if (this.#isIdle) return this.#retire();
+    const jobs = [...this.#jobs.keys()];
+    if (jobs.length === 0) return;
+    // An application may finish a job in a transaction of its own, without calling `done`.
+    const claims = await this.#lease?.keys().then(
+      (keys) => new Set(keys),
+      () => undefined,
+    );
+    for (const job of jobs) {
+      if (claims?.has(job.key) !== false || !this.#jobs.delete(job)) continue;
+      job.abort(new KvorumError('GUARD_FAILED', `the claim ${job.key} was deleted`));
+    }
+    this.#scheduleHousekeeping();
+  }
+
+  async #retire(): Promise<void> {
+    this.#options.onRetired();
+    this.#housekeeping.clear();
+    // A lease that is still being granted has no keys, so the caller need not wait for it.
+    void this.#granting?.then(
+      (lease) => lease[Symbol.asyncDispose](),
+      () => undefined,
+    );
+    await this.#lease?.[Symbol.asyncDispose]();
+  }
+}
+
+/** Ends a round whose calls have all given up. Callers never see it. */
+const unwanted = new KvorumError('ABORTED', 'no call waits for a job');

@@ -1,0 +1,84 @@
+// A claimed item of a queue, from its claim until it is done or given back.
+
+import { KvorumError } from '../../../base/errors.js';
+import type { Revision } from '../../../kv/commands.js';
+import type { Entry } from '../../entry.js';
+import type { Kvorum } from '../../kvorum.js';
+import type { LeaseState, WriteOptions } from '../../options.js';
+import type { Transaction } from '../../transactions/types.js';
+import { commit, seeThrough } from '../see-through.js';
+import type { Job } from '../types.js';
+import type { Claim } from './claimer.js';
+
+export class OpenJob implements Job {
+  readonly key: string;
+  readonly token: Revision;
+  readonly entry: Entry;
+  readonly lease: LeaseState;
+  readonly #kv: Pick<Kvorum, 'txn'>;
+  readonly #onEnd: (job: OpenJob) => void;
+  readonly #controller = new AbortController();
+  #isOver = false;
+
+  /** `onEnd` is called when the claim is known to be gone. */
+  constructor(kv: Pick<Kvorum, 'txn'>, claim: Claim, lease: LeaseState, onEnd: (job: OpenJob) => void) {
+    this.#kv = kv;
+    this.entry = claim.item;
+    this.key = claim.key;
+    this.token = claim.token;
+    this.lease = lease;
+    this.#onEnd = onEnd;
+  }
+
+  get signal(): AbortSignal {
+    // `isAlive` looks at the clock, so this is right in a process that has just been resumed.
+    if (!this.#isOver && !this.lease.isAlive) this.abort(this.lease.signal.reason);
+    return this.#controller.signal;
+  }
+
+  async done(options: WriteOptions = {}): Promise<void> {
+    const { key, token } = this;
+    // A write has one guard. Where that is the caller's, the claim must hold all the same.
+    const { succeeded } = await commit(
+      this.#kv,
+      {
+        compare: [{ key, createRevision: token }],
+        success: [{ delete: this.entry.keyText }, { delete: key }],
+      },
+      { ...options, guard: options.guard ?? this },
+    );
+    this.#end();
+    if (!succeeded)
+      throw new KvorumError('GUARD_FAILED', 'the claim of the job is lost; nothing was changed');
+  }
+
+  async giveBack(options: WriteOptions = {}): Promise<void> {
+    if (this.#isOver) return;
+    await commit(this.#kv, this.#unclaiming, options);
+    this.#end();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    // Other jobs may keep the lease alive, so the claim would not expire.
+    await this.giveBack().catch(() => void this.#giveBackEventually());
+  }
+
+  /** Tells the worker to stop. */
+  abort(reason: unknown): void {
+    this.#controller.abort(reason);
+  }
+
+  async #giveBackEventually(): Promise<void> {
+    if (this.lease.isAlive) await seeThrough(this.#kv, this.#unclaiming, this.lease).catch(() => undefined);
+    this.#end();
+  }
+
+  get #unclaiming(): Transaction {
+    return { compare: [{ key: this.key, createRevision: this.token }], success: [{ delete: this.key }] };
+  }
+
+  #end(): void {
+    this.#isOver = true;
+    this.#onEnd(this);
+  }
+}

@@ -1,0 +1,65 @@
+// Queues: each item goes to one worker at a time, the oldest first, and stays until that worker is done. A
+// worker claims an item under a lease, so the item returns when the worker dies.
+
+import { KvorumError } from '../../../base/errors.js';
+import type { Revision } from '../../../kv/commands.js';
+import type { Kvorum } from '../../kvorum.js';
+import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
+import type { Patience } from '../../patience.js';
+import { commit } from '../see-through.js';
+import type { Job, Queue } from '../types.js';
+import type { Dispatcher } from './dispatcher.js';
+import type { QueueKeys } from './keys.js';
+
+export interface QueueCalls {
+  readonly kv: Pick<Kvorum, 'txn'>;
+  readonly keys: QueueKeys;
+  /** The dispatcher that all objects of this queue share. It is created on demand. */
+  dispatcher(): Dispatcher;
+  /** Validates the options and returns what ends the wait. */
+  patience(options: TakeOptions): Patience;
+}
+
+export class OpenQueue implements Queue {
+  readonly name: string;
+  readonly #calls: QueueCalls;
+  #dispatcher: Dispatcher | undefined;
+  #disposed: Promise<void> | undefined;
+
+  constructor(calls: QueueCalls, name: string) {
+    this.#calls = calls;
+    this.name = name;
+  }
+
+  async push(value: BytesLike, options: WriteOptions = {}): Promise<{ readonly revision: Revision }> {
+    const { kv, keys } = this.#calls;
+    const { revision } = await commit(kv, { success: [{ putStamped: keys.items, value }] }, options);
+    return { revision };
+  }
+
+  async take(options: TakeOptions = {}): Promise<Job> {
+    const patience = this.#calls.patience(options);
+    try {
+      if (this.#disposed !== undefined) throw this.#closedError();
+      if (patience.end !== undefined) throw patience.end;
+      this.#dispatcher = this.#calls.dispatcher();
+      const job = await this.#dispatcher.take(this, options.waitMs === 0, patience);
+      if (job !== undefined) return job;
+      throw new KvorumError('TIMEOUT', `queue ${this.name}: no job is free, and waitMs is 0`);
+    } finally {
+      patience.close();
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#disposed ??= this.#dispatcher?.dispose(this, this.#closedError()) ?? Promise.resolve();
+    await this.#disposed;
+  }
+
+  #closedError(): KvorumError {
+    return new KvorumError(
+      'CLOSED',
+      `queue ${this.name} was disposed; call kv.queue again to take further jobs`,
+    );
+  }
+}

@@ -1,0 +1,178 @@
+// One contender's wait for its turn. It follows only the nearest contenders that block it: one for a lock,
+// `places` for a semaphore. It cannot acquire before one of those has left, so no other release wakes it.
+//
+// Invariant: every existing contender that conflicts with this one and has a token in `floor` .. `token - 1`
+// is in `blockers`. Earlier contenders only ever leave, so the invariant survives any delay. The waiter
+// acquires when nothing is left below the floor, fewer than `places` blockers remain, and its own key exists.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Revision } from '../../kv/commands.js';
+import type { ClientEngine } from '../engine/engine.js';
+import type { Patience } from '../patience.js';
+import type { Step, TransactionOutcome } from '../transactions/types.js';
+import { nextOrStall } from '../watch/stalls.js';
+import { arrivedBetween, olderThan } from './earlier-contenders.js';
+import type { Contender, LineCalls, Place } from './line.js';
+import type { LocalWaiters } from './local-waiters.js';
+import { conflicting, placesOf, type Mode } from './modes.js';
+import { seenThrough } from './see-through.js';
+
+export interface WaiterOptions {
+  readonly kv: LineCalls;
+  readonly engine: ClientEngine;
+  readonly name: string;
+  readonly key: string;
+  readonly mode: Mode;
+  readonly local: LocalWaiters;
+  readonly patience: Patience;
+  /** Called before each wait for a blocker. What it throws ends the attempt. */
+  onBlocked(blocker: Contender): void;
+}
+
+/** History is read backwards in growing windows, up to this many revisions each. */
+const windowRevisionsMax = 16_384;
+/** A watch names at most so many keys, of so many characters together; otherwise it follows the prefix. */
+const watchedKeysMax = 64;
+const watchedCharactersMax = 10_000;
+
+export class Waiter {
+  readonly #options: WaiterOptions;
+  readonly #prefix: string;
+  readonly #token: Revision;
+  readonly #places: number;
+  /** Oldest first. Some may have left. */
+  #blockers: readonly Contender[] = [];
+  #floor: Revision;
+  /** The revision at which the blockers and the waiter's own key all existed; `undefined`: must be checked. */
+  #confirmedAt: Revision | undefined;
+
+  constructor(options: WaiterOptions, { token, sample }: Place) {
+    this.#options = options;
+    this.#prefix = `${options.name}/`;
+    this.#token = token;
+    this.#places = placesOf(options.mode);
+    this.#floor = token;
+    if (sample === undefined) return;
+    const earlier = sample.contenders.filter((contender) => contender.token < token);
+    const blockers = conflicting(options.name, options.mode, earlier);
+    if (!sample.isComplete) return;
+    [this.#blockers, this.#floor, this.#confirmedAt] = [blockers, 0, token];
+  }
+
+  /** Resolves when the lock is acquired. `expectsBlockers` saves the request that would show there are some. */
+  async wait(expectsBlockers: boolean): Promise<void> {
+    const { patience, local, mode, onBlocked } = this.#options;
+    let hasOlder = expectsBlockers;
+    let mayUseHistory = true;
+    // It may have slept since it entered, and a watch from an old revision makes the node read history.
+    if (expectsBlockers) this.#confirmedAt = undefined;
+    for (;;) {
+      if (hasOlder && !this.#isComplete) {
+        await patience.race(this.#lowerFloor(mayUseHistory));
+        mayUseHistory = false;
+      }
+      hasOlder = this.#confirmedAt === undefined && (await patience.race(this.#confirm()));
+      const nearest = this.#blockers.slice(-this.#places);
+      if (nearest[0] !== undefined && nearest.length === this.#places) {
+        onBlocked(nearest[0]);
+        await this.#waitForRelease(nearest, this.#confirmedAt ?? this.#token);
+        [this.#confirmedAt, mayUseHistory] = [undefined, true];
+      } else if (this.#isComplete) {
+        break;
+      } else {
+        this.#confirmedAt = undefined;
+      }
+    }
+    // A shared waiter knows nothing about the shared holders before it.
+    if (mode !== 'shared')
+      local.clearBelow = Math.max(local.clearBelow, this.#blockers[0]?.token ?? this.#token);
+  }
+
+  get #isComplete(): boolean {
+    return this.#floor <= this.#options.local.clearBelow;
+  }
+
+  /** Finds further blockers below the floor. */
+  async #lowerFloor(mayUseHistory: boolean): Promise<void> {
+    const { kv, local } = this.#options;
+    const changesMax = 16 * this.#places + 32;
+    this.#confirmedAt = undefined;
+    for (let size = 2 * this.#places + 2; mayUseHistory && size <= windowRevisionsMax; size *= 4) {
+      const window = { from: Math.max(this.#floor - size, local.clearBelow, 1), below: this.#floor };
+      const arrived = await arrivedBetween(kv, this.#prefix, window, changesMax);
+      if (arrived === undefined) break;
+      this.#prepend(arrived, window.from === 1 ? 0 : window.from);
+      if (this.#isComplete || this.#blockers.length >= this.#places) return;
+    }
+    this.#prepend(await olderThan(kv, this.#prefix, this.#floor), 0);
+  }
+
+  /** `contenders`: all from `floor` up to the present floor. Keeps only the nearest blockers. */
+  #prepend(contenders: readonly Contender[], floor: Revision): void {
+    const { name, mode } = this.#options;
+    const all = [...conflicting(name, mode, contenders), ...this.#blockers];
+    this.#blockers = all.slice(-this.#places);
+    this.#floor = all.length > this.#places ? (this.#blockers[0]?.token ?? floor) : floor;
+  }
+
+  /**
+   * Drops the blockers that have left, and checks the waiter's own key. If blockers are missing, it also asks
+   * whether any key is below the floor, and returns true if one may be.
+   */
+  async #confirm(): Promise<boolean> {
+    const asksBelow = !this.#isComplete && this.#blockers.length < this.#places;
+    try {
+      const below = await this.#read(asksBelow ? [this.#nothingBelowFloor()] : []);
+      if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true) this.#floor = 0;
+    } catch (error) {
+      // There are more keys under the name than a transaction may compare.
+      if (!asksBelow || !KvorumError.is(error, 'TOO_LARGE')) throw error;
+    }
+    return asksBelow && !this.#isComplete;
+  }
+
+  async #read(question: readonly Step[]): Promise<TransactionOutcome | undefined> {
+    const { kv, key } = this.#options;
+    const gets = this.#blockers.map((blocker) => ({ get: blocker.key }));
+    const { succeeded, results, revision } = await kv.txn(
+      { compare: [{ key, createRevision: this.#token }], success: [...gets, ...question] },
+      seenThrough,
+    );
+    if (!succeeded) {
+      const fact = `the key ${JSON.stringify(key)}, by which this client stood in line, was deleted`;
+      throw new KvorumError('GUARD_FAILED', fact);
+    }
+    this.#blockers = this.#blockers.filter(({ token }, at) => results[at]?.entry?.createRevision === token);
+    this.#confirmedAt = revision;
+    return results[gets.length]?.transaction;
+  }
+
+  /** The nodes evaluate this without sending a key. Older keys do not matter among shared holders alone. */
+  #nothingBelowFloor(): Step {
+    const prefix = this.#prefix;
+    const allShared = { transaction: { compare: [{ prefix, value: 'shared' }] } };
+    const failure = this.#options.mode === 'shared' ? [allShared] : [];
+    return { transaction: { compare: [{ prefix, createRevision: { '>': this.#floor - 1 } }], failure } };
+  }
+
+  /** Returns when one of the blockers has left or may have. Without a working watch that is polling. */
+  async #waitForRelease(blockers: readonly Contender[], revision: Revision): Promise<void> {
+    const { kv, engine, patience } = this.#options;
+    const keys = blockers.map(({ key }) => key);
+    const fits = keys.length <= watchedKeysMax && keys.join('').length <= watchedCharactersMax;
+    const ranges = fits ? keys.map((key) => ({ start: key, end: `${key}\0` })) : [{ prefix: this.#prefix }];
+    // The leader knows of a release first.
+    const watch = kv.watch({ ranges, startAfter: revision, filter: 'deletes', readFrom: 'leader' });
+    try {
+      for (;;) {
+        const batch = await patience.race(nextOrStall(engine, watch));
+        if (batch === undefined || batch === 'stalled' || batch.kind === 'resync') return;
+        const deleted = new Set(batch.events.map(({ keyText }) => keyText));
+        this.#blockers = this.#blockers.filter(({ key }) => !deleted.has(key));
+        if (keys.some((key) => deleted.has(key))) return;
+      }
+    } finally {
+      watch.close();
+    }
+  }
+}

@@ -1,0 +1,26 @@
+// Lets a waiter notice that its watch delivers nothing, so that it can poll instead. A watch stalls while no
+// node accepts it, for example because the client has reached its limit of watches.
+
+import type { ClientEngine } from '../engine/engine.js';
+import type { Watch, WatchBatch } from './types.js';
+
+/** How often a waiter without a working watch polls. */
+export const pollMs = 500;
+
+/**
+ * The next batch; `undefined` when the watch has ended. After `stalled` the watch must be closed, because its
+ * next batch would be lost.
+ */
+export function nextOrStall(engine: ClientEngine, watch: Watch): Promise<WatchBatch | 'stalled' | undefined> {
+  return new Promise((resolve, reject) => {
+    const alarm = engine.alarm(() => {
+      if (watch.status.state === 'stalled') resolve('stalled');
+      else alarm.set(engine.nowMs() + pollMs);
+    });
+    alarm.set(engine.nowMs() + pollMs);
+    watch
+      .next()
+      .then(({ value }) => resolve(value), reject)
+      .finally(() => alarm.clear());
+  });
+}
