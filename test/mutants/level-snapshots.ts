@@ -1,0 +1,148 @@
+// Mutants of what keeps google/leveldb#320 away: the gate, pinned views, and the rebuild of older stores.
+
+import type { KillingTest, Mutant } from './mutant.js';
+
+const gate = 'storage/level/snapshot-gate.ts';
+const store = 'storage/level/store.ts';
+const writer = 'server/replica/store-writer.ts';
+const rebuild = 'server/life/store-rebuild.ts';
+
+const onLevel = (name: string): KillingTest => ({ file: 'test/storage/level-snapshots.test.ts', name });
+const ofPins = (name: string): KillingTest => ({ file: 'test/server/history-pins.test.ts', name });
+const ofRebuild = (name: string): KillingTest => ({ file: 'test/server/store-rebuild.test.ts', name });
+const newestValue = onLevel('returns the newest value after compactions that ran during a slow read');
+const simulated = { file: 'test/sim/store-snapshots.test.ts', name: 'keeps batches and fetches apart' };
+
+function mutant(
+  id: string,
+  name: string,
+  test: KillingTest,
+  file: string,
+  find: string,
+  replace: string,
+): Mutant {
+  return { id, name, test, edits: [{ file, find, replace }] };
+}
+
+export const levelSnapshotMutants: readonly Mutant[] = [
+  mutant(
+    'LS1',
+    'a write does not wait for open snapshots',
+    simulated,
+    gate,
+    '      if (next.isWrite && this.readers > 0) return;\n',
+    '',
+  ),
+  mutant(
+    'LS2',
+    'a snapshot is opened during a write',
+    simulated,
+    gate,
+    '      if (this.isWriting) return;\n',
+    '',
+  ),
+  mutant(
+    'LS3',
+    'the main database is written past its gate',
+    newestValue,
+    store,
+    'this.gated.main.write(batch)',
+    'batch.write()',
+  ),
+  mutant(
+    'LS4',
+    'history is deleted past its gate',
+    onLevel('does not delete a key'),
+    store,
+    'this.gated.history.write(removals)',
+    'removals.write()',
+  ),
+  mutant(
+    'LS5',
+    'history that is written again counts as new',
+    newestValue,
+    store,
+    'overwritesHistory = true;',
+    'overwritesHistory = false;',
+  ),
+  mutant(
+    'LS6',
+    'a restart forgets the deleted end of history',
+    onLevel('a key that an earlier process deleted is not written'),
+    'storage/level/history-frontier.ts',
+    'visible > deleted ? visible : deleted',
+    'visible',
+  ),
+  mutant(
+    'LS7',
+    'a rollback to an older release goes unnoticed',
+    onLevel('for good once an older release has opened it'),
+    'storage/level/gate-marker.ts',
+    ' && (await readFile(marker)).equals(await readFile(current))',
+    '',
+  ),
+  mutant(
+    'LS8',
+    'a store is marked as safe before it is rebuilt',
+    onLevel('for good once an older release has opened it'),
+    store,
+    'if (!needsRebuild) await renewGateMarker',
+    'await renewGateMarker',
+  ),
+  mutant(
+    'LS9',
+    'a prepared removal is written under an open view',
+    ofPins('stays if its removal was being prepared when the view was opened'),
+    writer,
+    'this.hasGathered && !this.pins.isPinned',
+    'this.hasGathered',
+  ),
+  mutant(
+    'LS10',
+    'a batch is written while a view is captured',
+    ofPins('shows the tables and the applied record of one batch'),
+    writer,
+    '    this.writing = true;\n    this.pins.captureNext',
+    '    this.pins.captureNext',
+  ),
+  mutant(
+    'LS11',
+    'a read succeeds although its view expired meanwhile',
+    ofPins('fails on a low disk, including the read in progress'),
+    'kv/pinned-view.ts',
+    'this.store.fetchRange(range, respond);',
+    'this.store.fetchRange(range, done);',
+  ),
+  mutant(
+    'LS12',
+    'a backup drops a key whose later deletion was compacted',
+    ofPins('keeps a key current that is deleted, compacted and created again after it'),
+    'kv/saved/current-versions.ts',
+    "return revision === 0 ? 'cut' : revision;",
+    'return revision;',
+  ),
+  mutant(
+    'LS13',
+    'a store of an older release is used as it is',
+    ofRebuild('derives live records and tombstones from history'),
+    'server/life/pair.ts',
+    'store.needsRebuild === true &&',
+    'store.needsRebuild === false &&',
+  ),
+  mutant(
+    'LS14',
+    'the rebuilt store is in use before it is complete',
+    ofRebuild('a rebuild survives a power cut at every step'),
+    rebuild,
+    "  env.report({ kind: 'storeRebuildStarted'",
+    "  writeCurrent(env.disk, next);\n  env.report({ kind: 'storeRebuildStarted'",
+  ),
+  mutant(
+    'LS15',
+    'a rebuild keeps removed history that has come back',
+    ofRebuild('a rebuild drops removed history that has come back'),
+    rebuild,
+    'next.store, true,',
+    'next.store, false,',
+  ),
+];
