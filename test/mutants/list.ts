@@ -8,6 +8,7 @@ import { formatLevelMutants } from './format-levels.js';
 import { historyMutants } from './histories.js';
 import { intermediateMutants } from './intermediates.js';
 import { leaseMutants } from './leases.js';
+import { levelSnapshotMutants } from './level-snapshots.js';
 import { memberCommandMutants } from './member-commands.js';
 import { memberMutants } from './members.js';
 import { memoryMutants } from './memory.js';
@@ -40,6 +41,7 @@ export const mutants: readonly Mutant[] = [
   ...principalMutants,
   ...slotMutants,
   ...snapshotMutants,
+  ...levelSnapshotMutants,
   ...formatLevelMutants,
   ...strangerMutants,
   ...certificateMutants,
