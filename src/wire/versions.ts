@@ -56,11 +56,11 @@ export function isProtocolMismatch(error: KvorumError): boolean {
 
 /**
  * A node refuses a client's version by closing the connection, and names its own versions only in the close
- * reason: `this node 3 .. 4`, or `this node 2` in protocol 2. That wording is therefore part of the protocol.
+ * reason: `this node 3 .. 4`, or `this one 2` in protocol 2. That wording is therefore part of the protocol.
  */
 export function mismatchInCloseReason(reason: string): KvorumError | undefined {
   const [, min, max = min] =
-    /^PROTOCOL: .*speaks protocol .*, this node (\d+)(?: \.\. (\d+))?/.exec(reason) ?? [];
+    /^PROTOCOL: .*speaks protocol .*, this (?:node|one) (\d+)(?: \.\. (\d+))?/.exec(reason) ?? [];
   if (min === undefined) return undefined;
   return protocolMismatch(
     ownVersions,

@@ -15,7 +15,10 @@ import { patienceMs } from '../waiting.js';
 
 describe('this client', () => {
   test.each([
-    ['PROTOCOL: client speaks protocol 3, this node 2: use matching versions', 'upgrade the node'],
+    [
+      'PROTOCOL: malformed message: frame 0: the other side speaks protocol version 3, this one 2; upgrade the older one',
+      'upgrade the node',
+    ],
     [
       'PROTOCOL: the client speaks protocol versions 3 .. 3, this node 8 .. 9; upgrade the client',
       'upgrade this client',
