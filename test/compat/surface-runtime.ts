@@ -1,0 +1,54 @@
+// The part of the public surface that can be read from loaded modules, one line per item.
+
+import type { Command } from 'commander';
+import { errorCodes } from '../../src/base/errors.js';
+import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
+import * as client from '../../src/client/index.js';
+import { nodeSettings } from '../../src/server/config/node-config.js';
+import * as server from '../../src/server/index.js';
+import { nodeEventKinds } from '../../src/server/operate/event-lines.js';
+import { metrics } from '../../src/server/operate/metrics.js';
+import * as testing from '../../src/sim/index.js';
+
+const entryPoints = { kvorum: client, 'kvorum/server': server, 'kvorum/testing': testing };
+
+export async function runtimeSurface(): Promise<string[]> {
+  return [
+    ...Object.entries(entryPoints).flatMap(([entry, values]) =>
+      Object.keys(values).map((name) => `export ${entry} ${name}`),
+    ),
+    ...commandsOf(await createProgram()).flatMap(commandLines),
+    ...Object.entries(exitCodes).map(([name, code]) => `exit-code ${code} ${name}`),
+    ...Object.entries(errorCodes).map(
+      ([code, { retryable }]) => `error-code ${code} ${retryable ? 'retryable' : 'not-retryable'}`,
+    ),
+    ...Object.entries(metrics).flatMap(([name, metric]) => [
+      `metric ${name} ${metric.type}`,
+      ...('labelName' in metric ? [`metric ${name} label ${metric.labelName}`] : []),
+    ]),
+    ...nodeEventKinds.map((kind) => `log-event ${kind}`),
+    ...Object.entries(nodeSettings).flatMap(([group, settings]) =>
+      Object.keys(settings).map((name) => `setting ${group}.${name}`),
+    ),
+  ];
+}
+
+function commandLines(command: Command): string[] {
+  const name = nameOf(command);
+  const argumentLines = command.registeredArguments.flatMap(({ required, variadic }, at) => [
+    `argument ${at + 1}`,
+    ...(required ? [] : [`argument ${at + 1} optional`]),
+    ...(variadic ? [`argument ${at + 1} variadic`] : []),
+  ]);
+  const flagLines = command.options
+    .filter(({ hidden }) => !hidden)
+    .flatMap(({ long, short, required, optional, envVar, argChoices = [] }) => [
+      ...[long, short]
+        .filter((flag) => flag !== undefined)
+        .map((flag) => (required || optional ? `${flag} <value>` : flag)),
+      ...(envVar === undefined ? [] : [`${long} env ${envVar}`]),
+      ...argChoices.map((choice) => `${long} choice ${choice}`),
+    ]);
+  return [`command ${name}`, ...[...argumentLines, ...flagLines].map((line) => `command ${name} ${line}`)];
+}

@@ -1,0 +1,26 @@
+// Nothing that a release offered at run time disappears. The types are checked in test/e2e/surface-types.test.ts.
+
+import { expect, test } from 'vitest';
+import { missingFrom } from './surface-report.js';
+import { runtimeSurface } from './surface-runtime.js';
+
+const surface = await runtimeSurface();
+
+test('every export, command, flag, code, metric, log event and setting of the report still exists', () => {
+  expect(missingFrom(surface, 'runtime')).toEqual([]);
+});
+
+test.each([
+  'export kvorum connect',
+  'command lease grant',
+  'command put --timeout env KVORUM_TIMEOUT',
+  'exit-code 4 conflict',
+  'error-code TIMEOUT retryable',
+  'metric kvorum_clients gauge',
+  'log-event nodeStarted',
+  'setting wal.segmentBytes',
+])('the removal of %j is detected, and an addition is not reported', (item) => {
+  const changed = [...surface.filter((other) => other !== item), 'command something-new'];
+  expect(missingFrom(changed, 'runtime')).toContain(item);
+  expect(missingFrom(changed, 'runtime')).not.toContain('command something-new');
+});
