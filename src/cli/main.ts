@@ -41,6 +41,7 @@ const commandGroups: readonly CommandGroup[] = [
     names: ['raise-revision'],
     load: async () => (await import('./commands/raise-revision.js')).addRaiseRevisionCommand,
   },
+  { names: ['scrub'], load: async () => (await import('./commands/scrub.js')).addScrubCommand },
   { names: ['backup'], load: async () => (await import('./commands/backup.js')).addBackupCommands },
   { names: ['export', 'import'], load: async () => (await import('./commands/export.js')).addExportCommands },
   { names: ['mirror'], load: async () => (await import('./commands/mirror.js')).addMirrorCommand },

@@ -37,6 +37,7 @@ import type { Change, Difference, UndoResult } from './history/types.js';
 import { Leases } from './leases/leases.js';
 import { TimedKeys, type TimedWrite } from './leases/timed-keys.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
+import { scrubMethod, scrubNode, type ScrubReport } from './scrub.js';
 import { Listeners } from './listeners.js';
 import type {
   BackupOptions,
@@ -489,6 +490,15 @@ export class KvorumClient implements Kvorum {
 
   async backup(options: BackupOptions = check.noOptions): Promise<Backup> {
     return openBackup(this.#engine, check.optionsOf(options, 'backup'), this.#timeoutMs);
+  }
+
+  /** @internal For `kvorum scrub`. */
+  [scrubMethod](
+    nodeId: string,
+    timeoutMs: number,
+    onProgress: (report: ScrubReport) => void,
+  ): Promise<ScrubReport> {
+    return scrubNode(this.#engine, nodeId, timeoutMs, onProgress);
   }
 
   async raiseFormat(level: number, options: CallOptions = check.noOptions): Promise<number> {

@@ -1,13 +1,13 @@
 // npm run bench:operations: what a large cluster notices when it is operated, on this machine.
 //
-//   npm run bench:operations -- [join] [replace] [compact] [backup] [--keys 1000000] [--writers 64]
-//                               [--seconds 10]
+//   npm run bench:operations -- [join] [replace] [compact] [scrub] [backup] [--keys 1000000]
+//                               [--writers 64] [--seconds 10]
 //
 // join: how long a new node takes to have everything, and what puts do meanwhile. replace: the longest
 // time without an acknowledged put while a follower and then the leader are replaced by new nodes. compact:
 // all keys are written again and history is compacted, until every node has four fifths of the old versions'
 // space back. backup: how long one takes and what it costs, and how long a cluster takes that begins again
-// with it.
+// with it. scrub: what puts do while `kvorum scrub` verifies the nodes one after the other; they must keep 90%.
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -153,6 +153,15 @@ async function compactAll(bench: Bench): Promise<void> {
   });
 }
 
+async function scrubAll(bench: Bench): Promise<void> {
+  await tell(bench, 'all nodes are scrubbed', async () => {
+    const environment = { KVORUM_ENDPOINTS: bench.cluster.endpoints.join() };
+    const { code, stdout, stderr } = await runCommand(['scrub', '--timeout', '1m'], { environment });
+    if (code !== 0) throw new Error(stderr);
+    console.log(stdout.trimEnd());
+  });
+}
+
 async function backUp(bench: Bench): Promise<void> {
   const { cluster } = bench;
   const file = join(temporaryFolder(), 'bench.backup');
@@ -187,7 +196,13 @@ async function fill(client: KvorumClient): Promise<void> {
   console.log(`${keyCount} keys of ${value.length} bytes were written in ${secondsSince(startedMs)} s`);
 }
 
-const parts = { join: joinOne, replace: replaceTwo, compact: compactAll, backup: backUp } as const;
+const parts = {
+  join: joinOne,
+  replace: replaceTwo,
+  compact: compactAll,
+  scrub: scrubAll,
+  backup: backUp,
+} as const;
 const chosen = Object.entries(parts).filter(
   ([name]) => positionals.length === 0 || positionals.includes(name),
 );

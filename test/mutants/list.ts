@@ -19,6 +19,7 @@ import { recoveryMutants } from './recovery.js';
 import { replicationMutants } from './replication.js';
 import { requestPoolMutants } from './request-pool.js';
 import { restoreMutants } from './restores.js';
+import { scrubMutants } from './scrubs.js';
 import { serviceMutants } from './services.js';
 import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
@@ -50,6 +51,7 @@ export const mutants: readonly Mutant[] = [
   ...memberMutants,
   ...memberCommandMutants,
   ...restoreMutants,
+  ...scrubMutants,
   ...recoveryMutants,
 ];
 

@@ -18,7 +18,7 @@ export const exitCodes = {
   denied: 7,
   /** `lock`: others may have had it while the command still ran. */
   lockLost: 8,
-  /** `sim`, `chaos`: a promise was broken; `status`: members do not hold the same. */
+  /** `sim`, `chaos`: a promise was broken; `status`: members differ; `scrub`: a node is corrupt. */
   safety: 10,
   /** `sim`, `chaos`: the cluster did not come to rest although everything worked. */
   liveness: 11,
@@ -43,7 +43,8 @@ export const exitCodeWords: Readonly<Record<ExitKind, string>> = {
   timeout: 'timed out',
   denied: 'denied: it belongs to somebody else, or the nodes let this user in no more',
   lockLost: '`lock`: the lock was lost, and the command stopped',
-  safety: '`sim`, `chaos`: a promise was broken; `status`: members do not hold the same',
+  safety:
+    '`sim`, `chaos`: a promise was broken; `status`: members do not hold the same; `scrub`: a node is corrupt',
   liveness:
     '`sim`, `chaos`: the cluster did not come to rest after the faults, or a leader stayed without a ' +
     'quorum',

@@ -143,6 +143,7 @@ export class Connections {
     let isConnected = false;
     for (const connection of this.byAddress.values()) {
       if (connection.state !== 'ready' || (readFrom === 'leaderOnly' && connection !== leader)) continue;
+      if (request.nodeId !== undefined && connection.nodeId !== request.nodeId) continue;
       isConnected = true;
       if (!connection.hasRoomForStream) continue;
       if (best === undefined || isFitter(connection, best, request, leader)) best = connection;
@@ -152,7 +153,8 @@ export class Connections {
       const message = `a connection has at most ${streamsMax} streams; close some of them`;
       return new KvorumError('OVERLOADED', message, { details: { streamsMax } });
     }
-    const what = readFrom === 'leaderOnly' ? 'no leader' : 'no node';
+    const node = request.nodeId === undefined ? 'no node' : `no node ${request.nodeId}`;
+    const what = readFrom === 'leaderOnly' ? 'no leader' : node;
     return this.denial ?? new KvorumError('UNAVAILABLE', `${what} is connected (${this.describe()})`);
   }
 

@@ -26,6 +26,8 @@ export interface StreamRequest {
   readonly sparesLeader?: boolean;
   /** Rather not by these nodes. */
   readonly avoid?: ReadonlySet<string>;
+  /** By this node or not at all. Only with `readFrom: 'nearest'`. */
+  readonly nodeId?: string;
 }
 
 export interface StreamReader {

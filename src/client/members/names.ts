@@ -9,7 +9,10 @@ import type { ClusterMember } from './types.js';
  * The member with that id, else the only one with that name, else `undefined`. Throws `INVALID_ARGUMENT` when
  * several have the name.
  */
-export function memberNamed(members: readonly ClusterMember[], name: string): ClusterMember | undefined {
+export function memberNamed<T extends { readonly id: string }>(
+  members: readonly T[],
+  name: string,
+): T | undefined {
   const exact = members.find(({ id }) => id === name);
   if (exact !== undefined) return exact;
   const instances = members.filter(({ id }) => isInstanceOf(id, name));

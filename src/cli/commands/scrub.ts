@@ -1,0 +1,94 @@
+// `kvorum scrub`: has the nodes verify their data, one after the other. A node that finds corruption stops, so
+// the command takes care never to stop a second one.
+
+import type { Command } from 'commander';
+import { KvorumError, type KvorumClient, type NodeReport } from '../../client/index.js';
+import { memberNamed } from '../../client/members/names.js';
+import { scrubMethod } from '../../client/scrub.js';
+import { visible } from '../terminal/escapes.js';
+import { Finding, UsageError } from '../terminal/exit-codes.js';
+import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
+import { formatBytes, writeJson, writeLine } from '../terminal/output.js';
+import { Progress } from '../terminal/progress.js';
+import { readWholeStatus } from './status.js';
+
+interface ScrubFlags extends ClientFlags {
+  readonly node?: string;
+}
+
+export function addScrubCommand(program: Command): void {
+  addClientFlags(program.command('scrub'))
+    .description('verify the stored data of every node, one at a time; a corrupt node stops for repair')
+    .option('--node <id>', 'only this node, even while other members are down')
+    .action((flags: ScrubFlags) => withClient(flags, (client) => scrub(client, flags)));
+}
+
+async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
+  const readNodes = async (): Promise<readonly NodeReport[]> =>
+    (await readWholeStatus(client, flags.timeout)).nodes;
+  const members = await readNodes();
+  for (const { id } of nodesToScrub(members, flags.node)) {
+    // A scrub may take hours: the cluster must still be able to spare a node.
+    const current = nodesToScrub(await readNodes(), flags.node).find((node) => node.id === id);
+    if (current === undefined) continue;
+    const problem = await scrubOne(client, current, flags);
+    if (problem === undefined) continue;
+    const advice =
+      members.length > 1
+        ? 'start it again to repair it from the other members, then repeat the scrub'
+        : 'it has no peers to repair it from, so restore a backup';
+    throw new Finding('safety', `node ${id} is corrupt and has stopped: ${advice}`);
+  }
+}
+
+/** Throws when the node is unknown or down, or when all are wanted and the cluster cannot spare one. */
+export function nodesToScrub(
+  nodes: readonly NodeReport[],
+  wanted: string | undefined,
+): readonly NodeReport[] {
+  if (!nodes.some(({ reachable }) => reachable)) {
+    throw new KvorumError(
+      'UNAVAILABLE',
+      `no node is reachable: ${nodes.map(({ reason }) => reason).join('; ')}`,
+    );
+  }
+  const chosen = wanted === undefined ? nodes : [memberNamed(nodes, wanted) ?? []].flat();
+  if (chosen.length === 0) {
+    throw new UsageError(
+      `--node ${wanted} is not a member; the members are ${nodes.map(({ id }) => id).join(', ')}`,
+    );
+  }
+  const unfit = chosen.find(
+    ({ reachable, state }) => !reachable || (wanted === undefined && state === 'catchingUp'),
+  );
+  if (unfit === undefined) return chosen;
+  const fact = `node ${unfit.id} is ${unfit.reachable ? 'catching up' : 'unreachable'}`;
+  const advice =
+    'a corrupt node stops, which could cost the quorum; wait for it, or choose a node with --node';
+  throw new KvorumError('UNAVAILABLE', wanted === undefined ? `${fact}: ${advice}` : fact);
+}
+
+/** Prints the result, and returns what is corrupt. */
+async function scrubOne(
+  client: KvorumClient,
+  { id }: NodeReport,
+  { json = false, timeout }: ScrubFlags,
+): Promise<string | undefined> {
+  let detail = '';
+  const progress = json ? undefined : new Progress(`scrubbing ${id}`, () => detail);
+  const startedMs = performance.now();
+  const { state, verifiedBytes, problem } = await client[scrubMethod](id, timeout, (report) => {
+    const bytes = formatBytes(report.verifiedBytes);
+    detail = report.state === 'waiting' ? `(waiting for an earlier scrub, at ${bytes})` : bytes;
+  }).finally(() => progress?.end());
+  const durationMs = Math.round(performance.now() - startedMs);
+  const intact = state === 'intact';
+  if (json)
+    await writeJson({ node: id, intact, verifiedBytes, durationMs, problem: intact ? null : problem });
+  else if (intact)
+    await writeLine(
+      `${id}: intact, ${formatBytes(verifiedBytes)} verified in ${(durationMs / 1_000).toFixed(1)} s`,
+    );
+  else await writeLine(visible(`${id}: corrupt: ${problem}`));
+  return intact ? undefined : problem;
+}

@@ -1,0 +1,55 @@
+// Asks one node to scrub its data, and follows the scrub to its end. For `kvorum scrub`.
+
+import { KvorumError } from '../base/errors.js';
+import { decodeScrubReport, scrubTopic, type ScrubReport } from '../wire/clients/scrubs.js';
+import type { ClientEngine } from './engine/engine.js';
+
+export type { ScrubReport };
+
+/** The key of the client's method, which is not part of the public API. */
+export const scrubMethod = Symbol('scrub');
+
+const windowBytes = 65_536;
+
+/**
+ * Resolves with the last report, whose state is `intact` or `corrupt`. Rejects with UNSUPPORTED when the node
+ * cannot scrub, with TIMEOUT when it is silent for `timeoutMs`, and with UNAVAILABLE or CLOSED.
+ */
+export function scrubNode(
+  engine: ClientEngine,
+  nodeId: string,
+  timeoutMs: number,
+  onProgress: (report: ScrubReport) => void,
+): Promise<ScrubReport> {
+  return new Promise((resolve, reject) => {
+    const end = (result: ScrubReport | Error): void => {
+      silence.clear();
+      stream.close();
+      if (result instanceof Error) reject(result);
+      else resolve(result);
+    };
+    const silence = engine.alarm(() => {
+      end(new KvorumError('TIMEOUT', `node ${nodeId} reported no progress for ${timeoutMs} ms`));
+    });
+    const data = (payload: Uint8Array): void => {
+      const report = decodeScrubReport(payload);
+      if (report.state === 'intact' || report.state === 'corrupt') return end(report);
+      silence.set(engine.nowMs() + timeoutMs);
+      stream.consumed(payload.length);
+      onProgress(report);
+    };
+    const stream = engine.openStream(
+      { topic: scrubTopic, argument: new Uint8Array(), creditBytes: windowBytes, nodeId },
+      { data, end: (error) => end(errorOf(nodeId, error)) },
+    );
+    silence.set(engine.nowMs() + timeoutMs);
+  });
+}
+
+function errorOf(nodeId: string, cause: KvorumError | undefined): KvorumError {
+  if (cause === undefined)
+    return new KvorumError('PROTOCOL', `node ${nodeId} ended the scrub without a result`);
+  if (cause.code !== 'UNSUPPORTED') return cause;
+  const message = `node ${nodeId} runs a version of kvorum that cannot scrub: upgrade it`;
+  return new KvorumError('UNSUPPORTED', message, { cause });
+}

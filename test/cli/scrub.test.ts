@@ -1,0 +1,52 @@
+// Which nodes `kvorum scrub` asks, and what it says when one cannot scrub.
+
+import { expect, test } from 'vitest';
+import { nodesToScrub } from '../../src/cli/commands/scrub.js';
+import type { ClientEngine } from '../../src/client/engine/engine.js';
+import type { StreamReader } from '../../src/client/engine/streams.js';
+import { KvorumError, type NodeReport } from '../../src/client/index.js';
+import { scrubNode } from '../../src/client/scrub.js';
+
+const node = (id: string, more: Partial<NodeReport> = {}): NodeReport => ({
+  id,
+  address: `${id}:7401`,
+  reachable: true,
+  ...more,
+});
+
+test.each([
+  ['unreachable', { reachable: false }],
+  ['catching up', { state: 'catchingUp' }],
+] as const)('while a member is %s only a named node is scrubbed', (words, more) => {
+  const nodes = [node('n1'), node('n2', more), node('n3')];
+  expect(() => nodesToScrub(nodes, undefined)).toThrow(`node n2 is ${words}: a corrupt node stops`);
+  expect(nodesToScrub(nodes, 'n3')).toEqual([node('n3')]);
+});
+
+test('a name means the current instance of a member', () => {
+  expect(nodesToScrub([node('n1'), node('n2.1f0c77ab')], 'n2')).toEqual([node('n2.1f0c77ab')]);
+});
+
+test('a node that is unknown or down is refused', () => {
+  const nodes = [node('n1'), node('n2', { reachable: false, reason: 'connection refused' })];
+  expect(() => nodesToScrub(nodes, 'n9')).toThrow('--node n9 is not a member; the members are n1, n2');
+  expect(() => nodesToScrub(nodes, 'n2')).toThrow('node n2 is unreachable');
+  expect(() => nodesToScrub(nodes.slice(1), 'n1')).toThrow('no node is reachable: connection refused');
+});
+
+test('a node without the topic is named, with what to do', async () => {
+  const engine = {
+    nowMs: () => 0,
+    alarm: () => ({ set: () => undefined, clear: () => undefined }),
+    openStream: (_request: unknown, reader: StreamReader) => {
+      queueMicrotask(() => reader.end(new KvorumError('UNSUPPORTED', 'this node has no such streams')));
+      return { close: () => undefined };
+    },
+  };
+  await expect(
+    scrubNode(engine as unknown as ClientEngine, 'n2', 1_000, () => undefined),
+  ).rejects.toMatchObject({
+    code: 'UNSUPPORTED',
+    message: 'node n2 runs a version of kvorum that cannot scrub: upgrade it',
+  });
+});

@@ -1,0 +1,72 @@
+// Mutants of what finds corruption, frees space and guards a data directory.
+
+import type { Mutant } from './mutant.js';
+
+const blocks = 'test/storage/level-blocks.test.ts';
+const scrub = 'test/storage/level-scrub.test.ts';
+
+function mutant(
+  id: string,
+  name: string,
+  [file, find, replace]: [string, string, string],
+  test: [string, string],
+): Mutant {
+  return { id, name, edits: [{ file, find, replace }], test: { file: test[0], name: test[1] } };
+}
+
+export const scrubMutants: readonly Mutant[] = [
+  mutant(
+    'SC1',
+    'the Bloom filter of a table is not verified',
+    [
+      'storage/level/tables.ts',
+      'metaindex, { ...options, problemOfRecord: undefined })',
+      'metaindex, undefined)',
+    ],
+    [blocks, 'a flipped bit is found anywhere in a table but in the padding of its footer'],
+  ),
+  mutant(
+    'SC2',
+    'a bad record that synced records follow is taken for a torn write',
+    ['storage/level/check.ts', '        if (record.isRotten === true) return damaged;\n', ''],
+    [blocks, 'a flipped bit in a batch is found when a later batch is in the same block of the log'],
+  ),
+  mutant(
+    'SC3',
+    'a table that a compaction deleted counts as corruption',
+    [
+      'storage/level/scrub.ts',
+      '      if (problem !== undefined) manifest = await readManifest(directory);\n',
+      '',
+    ],
+    [scrub, 'tables that a compaction deletes during a scrub are no corruption, and their data is verified'],
+  ),
+  mutant(
+    'SC4',
+    'a scrub trusts every record whose block has the right checksum',
+    ['server/scrub/verify.ts', '{ problemOfRecord, pace }', '{ pace }'],
+    [scrub, 'a corrupt record is found after a compaction gave its block a fresh checksum'],
+  ),
+  mutant(
+    'SC5',
+    'a scrub stops the node for a store that is not in use any more',
+    ['server/scrub/scrubber.ts', ' && this.options.generation() === generation', ''],
+    ['test/server/scrubber.test.ts', 'a finding in a store that a snapshot replaced does not stop the node'],
+  ),
+  mutant(
+    'SC6',
+    'a process locks a data directory twice under different real paths',
+    ['storage/folder/folder-lock.ts', " || isOpenInProcess(join(realDirectory, 'LOCK'))", ''],
+    ['test/storage/data-directory.test.ts', 'a locked directory is refused under every spelling of its path'],
+  ),
+  mutant(
+    'SC7',
+    'space is reclaimed by the number of records alone',
+    [
+      'storage/level/reclaimer.ts',
+      'if (bytes < garbageBytesMin) return false;',
+      'if (bytes >= 0) return false;',
+    ],
+    ['test/storage/level-reclaim.test.ts', 'deletions add up over batches'],
+  ),
+];
