@@ -399,7 +399,7 @@ export function readFromOf(value: unknown): 'leader' | 'nearest' {
 /** 1 .. 2^31-1 milliseconds; `fallback` when none is given. */
 export function timeoutOf(value: unknown, fallback: number): number {
   if (value === undefined) return fallback;
-  if (typeof value === 'number' && value >= 1 && value <= timeoutMsMax) return Math.floor(value);
+  if (typeof value === 'number' && value >= 1 && Math.floor(value) <= timeoutMsMax) return Math.floor(value);
   throw invalid(`timeoutMs must be 1 .. ${timeoutMsMax}, not ${shown(value)}`);
 }
 

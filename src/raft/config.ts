@@ -18,20 +18,20 @@ export const raftSettings = {
   heartbeatIntervalMs: {
     default: 100,
     min: 1,
-    max: timeMsMax,
+    max: timeMsMax / 3,
     unit: 'ms',
     words: 'how often a leader sends to an idle follower; at most a third of `electionTimeoutMsMin`',
   },
   electionTimeoutMsMin: {
     default: 1_000,
-    min: 1,
+    min: 3,
     max: timeMsMax,
     unit: 'ms',
     words: 'a follower that heard nothing for a random time between this …',
   },
   electionTimeoutMsMax: {
     default: 2_000,
-    min: 1,
+    min: 3,
     max: timeMsMax,
     unit: 'ms',
     words: '… and this asks whether it could be elected',

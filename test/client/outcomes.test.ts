@@ -1,6 +1,7 @@
 // The outcome of a failed write after a retry: `none` whenever the cluster's response proves it, and only then.
 
 import { describe, expect, test } from 'vitest';
+import type { ErrorCode, Outcome } from '../../src/base/errors.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
 import { Harness, putRequest } from './harness.js';
@@ -14,6 +15,22 @@ const refusedWrites: [string, (kv: Kvorum) => Promise<unknown>][] = [
   ['INVALID_ARGUMENT', (kv) => kv.increment('k')],
   ['FUTURE_REVISION', (kv) => kv.compact(1_000)],
 ];
+
+/** How a write ends that gets no response, and whose retry gets this error. */
+function verdictOfRetry(code: ErrorCode, outcome: Outcome): string {
+  const harness = new Harness();
+  const { world, cluster } = harness;
+  let tries = 0;
+  cluster.refuse = (_node, { kind }) => {
+    if (kind !== 'write') return undefined;
+    return ++tries === 1 ? 'drop' : { code, outcome };
+  };
+  const call = harness.put('k', 'v');
+  world.run(100);
+  for (const node of cluster.nodes) node.breakLinks();
+  world.run(2_000);
+  return call.verdict;
+}
 
 describe('a write whose response is lost', () => {
   test.each(refusedWrites)('fails with %s and the outcome none (%#)', (code, write) =>
@@ -45,23 +62,15 @@ describe('a write whose response is lost', () => {
       expect(await writing).toEqual({ revision: token + 1 });
     }));
 
-  test.each(['NO_SPACE', 'SESSION_LIMIT', 'UNSUPPORTED', 'DENIED'] as const)(
-    'stays unknown when its retry fails with %s',
-    (code) => {
-      const harness = new Harness();
-      const { world, cluster } = harness;
-      let tries = 0;
-      cluster.refuse = (_node, { kind }) => {
-        if (kind !== 'write') return undefined;
-        return ++tries === 1 ? 'drop' : { code, outcome: 'none' };
-      };
-      const call = harness.put('k', 'v');
-      world.run(100);
-      for (const node of cluster.nodes) node.breakLinks();
-      world.run(2_000);
-      expect(call.verdict).toBe(`${code} unknown`);
-    },
-  );
+  test('stays unknown when its retry fails for a reason of the moment', () => {
+    for (const code of ['NO_SPACE', 'SESSION_LIMIT', 'UNSUPPORTED', 'DENIED'] as const) {
+      expect(verdictOfRetry(code, 'none')).toBe(`${code} unknown`);
+    }
+  });
+
+  test('stays unknown when the node says so, whatever the code', () => {
+    expect(verdictOfRetry('TOO_LARGE', 'unknown')).toBe('TOO_LARGE unknown');
+  });
 });
 
 describe('the first write of a session', () => {

@@ -17,20 +17,7 @@ const hang = (): Promise<never> => new Promise(() => undefined);
 const storedKeys = (kv: Kvorum): Promise<number> => kv.count();
 
 describe('a function that does not await its work', () => {
-  const mistakes: [string, (scope: TransactionScope) => unknown][] = [
-    ['a read', (scope) => add(scope, 'b', 30)],
-    ['a range', (scope) => scope.range({ prefix: 'b' }).then(() => scope.delete('b'))],
-    ['two reads in a row', (scope) => add(scope, 'b', 10).then(() => add(scope, 'c', 20))],
-    [
-      'a write that is a few promise callbacks away',
-      async (scope) => {
-        for (let step = 0; step < 50; step++) await Promise.resolve();
-        scope.put('b', '30');
-      },
-    ],
-  ];
-
-  test.each(mistakes)('commits nothing: %s', (_name, credit) =>
+  const expectNoCommit = (credit: (scope: TransactionScope) => unknown): Promise<void> =>
     withCluster(async (kv, cluster) => {
       const error = await errorOf(
         kv.transact(async (scope) => {
@@ -42,8 +29,19 @@ describe('a function that does not await its work', () => {
       expect(error.message).toContain('await every call');
       await cluster.advance(1_000);
       expect(await storedKeys(kv)).toBe(0);
-    }),
-  );
+    });
+
+  test('commits nothing while a read is pending', async () => {
+    await expectNoCommit((scope) => add(scope, 'b', 30));
+    await expectNoCommit((scope) => scope.range({ prefix: 'b' }).then(() => scope.delete('b')));
+    await expectNoCommit((scope) => add(scope, 'b', 10).then(() => add(scope, 'c', 20)));
+  });
+
+  test('commits nothing while a write is a few promise callbacks away', () =>
+    expectNoCommit(async (scope) => {
+      for (let step = 0; step < 50; step++) await Promise.resolve();
+      scope.put('b', '30');
+    }));
 
   test('causes no unhandled rejection when its read fails later', () =>
     withCluster(async (kv, cluster) => {

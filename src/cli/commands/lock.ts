@@ -12,6 +12,7 @@ import {
   connectionVariables,
   integerParser,
   parseDuration,
+  parseTtl,
   timeOption,
   withClient,
   type ClientFlags,
@@ -38,7 +39,9 @@ export function addLockCommands(program: Command): void {
 
 function addTtlFlag(command: Command): Command {
   const words = 'how long others wait when this process dies or is cut off';
-  return command.addOption(timeOption('--ttl <time>', words).default(defaultTtlMs, '15s'));
+  return command.addOption(
+    timeOption('--ttl <time>', words).argParser(parseTtl).default(defaultTtlMs, '15s'),
+  );
 }
 
 function addLock(program: Command): void {

@@ -10,6 +10,7 @@ import type { ClientEngine } from '../engine/engine.js';
 import type { Moment } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
 import { Patience } from '../patience.js';
+import { timeLeftMs } from '../time-left.js';
 import { endSubscriptions } from '../watch/subscription.js';
 import { Holders } from './holders.js';
 import { LeaseKeeper } from './keeper.js';
@@ -98,7 +99,7 @@ export class Leases {
     const untilMs = this.#engine.nowMs() + timeoutMs;
     for (;;) {
       const sent = this.#engine.moment();
-      const leftMs = Math.max(1, Math.ceil(untilMs - sent.nowMs));
+      const leftMs = timeLeftMs(untilMs, sent.nowMs);
       const open = (id: LeaseId): OpenLease => this.#opened({ id, ttlMs, sent });
       const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: leftMs }, open);
       // If it took so long to be heard of that nothing is left of it: another one.

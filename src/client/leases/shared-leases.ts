@@ -6,6 +6,7 @@ import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Moment } from '../engine/liveness.js';
+import { timeLeftMs } from '../time-left.js';
 
 export interface LeaseRequests {
   /** Grants a lease that this client does not keep alive. */
@@ -148,7 +149,7 @@ export class SharedLeases {
   }
 
   #leftMs(untilMs: number): number {
-    return Math.max(1, Math.ceil(untilMs - this.#engine.nowMs()));
+    return timeLeftMs(untilMs, this.#engine.nowMs());
   }
 }
 

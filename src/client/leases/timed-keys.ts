@@ -6,6 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { Patience } from '../patience.js';
+import { timeLeftMs } from '../time-left.js';
 import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-leases.js';
 
 export interface TimedWrite {
@@ -35,7 +36,7 @@ export class TimedKeys {
   /** Calls `write` with leases that end no earlier than their TTL after this call. */
   async write<T>(timed: TimedWrite, write: Write<T>): Promise<T> {
     const untilMs = this.#engine.nowMs() + timed.timeoutMs;
-    const leftMs = (): number => Math.max(1, Math.ceil(untilMs - this.#engine.nowMs()));
+    const leftMs = (): number => timeLeftMs(untilMs, this.#engine.nowMs());
     // The signal ends the wait for a lease, not its grant: others may wait for the same one.
     const patience = new Patience();
     patience.endWith(timed.signal, abortedError);

@@ -4,6 +4,7 @@
 import type { EngineAnswers, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
+import { timeLeftMs } from '../time-left.js';
 import { idNamed, replacedIdNamed } from './names.js';
 import type { ClusterMember, Members } from './types.js';
 
@@ -71,7 +72,7 @@ export class MembersOfCluster implements Members {
     const nodeId =
       by === undefined ? idNamed(members, change.nodeId) : replacedIdNamed(members, change.nodeId, by);
     const request = { address: undefined, ...change, nodeId, by, kind: 'changeMember' } as const;
-    const timeoutMs = Math.max(1, Math.ceil(deadlineMs - this.#calls.nowMs()));
+    const timeoutMs = timeLeftMs(deadlineMs, this.#calls.nowMs());
     await this.#calls.change(request, { ...given, timeoutMs });
   }
 }

@@ -32,8 +32,9 @@ export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts
   if (areConsistent(withDefaults)) return withDefaults;
   const preferredMinMs = maxMs === undefined ? min.default : Math.ceil(maxMs / 2);
   const lowestMinMs = heartbeatsPerElection * Math.ceil(heartbeatMs ?? heartbeat.min);
-  const electionTimeoutMsMin =
-    minMs ?? Math.min(Math.max(preferredMinMs, lowestMinMs), maxMs ?? Infinity, min.max);
+  // A derived timeout stays within its bounds, so that an error names the setting that was given.
+  const highestMinMs = Math.min(Math.max(maxMs ?? Infinity, min.min), min.max);
+  const electionTimeoutMsMin = minMs ?? Math.min(Math.max(preferredMinMs, lowestMinMs), highestMinMs);
   const longestHeartbeatMs = Math.max(
     heartbeat.min,
     Math.floor(electionTimeoutMsMin / heartbeatsPerElection),
