@@ -21,7 +21,7 @@ describe('a function that is told to stop', () => {
     { by: 'close', call: 'lead', cleanupMs: 8_000, code: 'CLOSED' },
     { by: 'close', call: 'withLock', cleanupMs: 3_000, code: 'LOCK_LOST' },
   ] as const)(
-    'has no successor until it returns: $call, $by, $cleanupMs ms',
+    '$call, $by, $cleanupMs ms: has no successor until it returns',
     ({ by, call, cleanupMs, code }) =>
       withCluster(async (kv, cluster) => {
         const [first, shutdown] = [cluster.client(), new AbortController()];
@@ -71,7 +71,7 @@ describe('withLock', () => {
       lose: (kv: Kvorum, lock: Lock) => kv.delete(lock.key),
       hasLease: true,
     },
-  ])('fails when $how, although the client has not noticed', ({ lose, hasLease }) =>
+  ])('$how: fails when the lock was taken away, although the client has not noticed', ({ lose, hasLease }) =>
     withCluster(async (kv, cluster) => {
       const lease = hasLease ? await kv.lease({ ttlMs: 60_000 }) : undefined;
       const error = await errorOf(kv.withLock(name, async (lock) => lose(cluster.client(), lock), { lease }));
@@ -141,7 +141,7 @@ describe('closing a client', () => {
     take: (kv) => kv.queue('mail').take(),
   };
 
-  test.each(Object.entries(calls))('at any moment of %s ends the call and leaves nothing', (_, call) =>
+  test.each(Object.entries(calls))('%s: at any moment ends the call and leaves nothing', (_, call) =>
     withCluster(async (kv, cluster) => {
       for (let afterMs = 0; afterMs < 3; afterMs += 0.25) {
         const closing = cluster.client();

@@ -42,7 +42,7 @@ describe('a waiter in a long line', () => {
     { what: 'a lock without history', options: {}, value: '', holders: 1, compacts: true },
     { what: 'a semaphore', options: { places: 3 }, value: 'places 3', holders: 3, compacts: false },
     { what: 'a shared lock', options: { shared: true }, value: 'exclusive', holders: 1, compacts: false },
-  ])('keeps waiting for the holders of $what when all between them give up', async (given) => {
+  ])('$what: keeps waiting for the holders when all between them give up', async (given) => {
     await using c = await testCluster({ nodes: 1 });
     const kv = c.client();
     const leases = await foreignLine(
@@ -174,6 +174,9 @@ test('a client without a free watch polls for locks, jobs, barriers and leaders'
   const { token } = await waiter.lock;
   expect((await taking).entry.text()).toBe('letter');
   await passing;
+  await (await waiter.lock).release();
+  // The term began and ended between two polls.
   expect(await leaders.next()).toMatchObject({ value: { token } });
+  expect(await leaders.next()).toEqual({ done: false, value: undefined });
   await leaders.return?.();
 });

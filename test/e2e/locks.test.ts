@@ -1,8 +1,10 @@
 // Locks, elections and leases from the command line, against a real cluster: what a command gets, and how it
 // ends when others may have the lock.
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { until } from '../waiting.js';
+import { patienceMs, until } from '../waiting.js';
 import {
   commandPath,
   endAll,
@@ -10,6 +12,8 @@ import {
   runCommand,
   startCluster,
   startCommand,
+  startProgram,
+  temporaryFolder,
   untilGone,
   untilSays,
   type CommandResult,
@@ -24,11 +28,16 @@ beforeAll(async () => {
 });
 afterAll(endAll);
 
+/** No stall that a test survives can expire a lease of this length. */
+const ttlMs = 2 * patienceMs;
+const withLongTtl = ([verb = '', ...rest]: readonly string[]): string[] =>
+  ['lock', 'elect'].includes(verb) ? [verb, '--ttl', `${ttlMs}ms`, ...rest] : [verb, ...rest];
+
 const kvorum = (...parts: readonly string[]): Promise<CommandResult> =>
-  runCommand(parts, { environment: shared.environment });
+  runCommand(withLongTtl(parts), { environment: shared.environment });
 /** As a shell starts it. */
 const start = (...parts: readonly string[]): RunningCommand =>
-  startCommand(parts, { environment: shared.environment, ownGroup: true });
+  startCommand(withLongTtl(parts), { environment: shared.environment, ownGroup: true });
 const inShell = (script: string): string[] => ['--', 'sh', '-c', script];
 /** In scripts. */
 const program = `"${process.execPath}" "${commandPath}"`;
@@ -37,6 +46,37 @@ const program = `"${process.execPath}" "${commandPath}"`;
 async function takeAway(name: string): Promise<void> {
   const [holder] = await shared.client.range({ prefix: `${name}/` }).all();
   await shared.client.revokeLease(holder?.leaseId ?? 0);
+}
+
+interface ShiftableCommand extends RunningCommand {
+  /** Moves the clock of the process forward. */
+  skip(timeMs: number): void;
+}
+
+function startShiftable(...parts: readonly string[]): ShiftableCommand {
+  const file = join(temporaryFolder(), 'shift');
+  let shiftMs = 0;
+  const skip = (timeMs: number): void => writeFileSync(file, `${(shiftMs += timeMs)}`);
+  skip(0);
+  const clock = new URL('./shifted-clock.js', import.meta.url).href;
+  const environment = { ...shared.environment, CLOCK_SHIFT_FILE: file };
+  const args = ['--import', clock, commandPath, ...withLongTtl(parts)];
+  return { ...startProgram(process.execPath, args, { environment, keepsInput: true }), skip };
+}
+
+/** Revokes the holder's lease and makes its renewal due, at which it notices the loss. */
+async function takeAwayFrom(holder: ShiftableCommand, name: string): Promise<void> {
+  await takeAway(name);
+  holder.skip(ttlMs / 3);
+}
+
+/** Skips the grace period before SIGKILL, whenever it begins. */
+async function skipUntilExit(holder: ShiftableCommand): Promise<CommandResult> {
+  await until(() => {
+    holder.skip(ttlMs / 100);
+    return holder.child.exitCode !== null;
+  }, 'the command to end');
+  return holder.result;
 }
 
 const numbersIn = (text: string): number[] => (text.match(/\d+/g) ?? []).map(Number);
@@ -61,15 +101,15 @@ describe('lock', () => {
   });
 
   test('stops its command when it is lost, with all that this has started, and says so', async () => {
-    const patient = `trap '' TERM; sleep 200 & echo $! $$; while :; do wait; done`;
+    const patient = `trap '' TERM; sleep 900 & echo $! $$; while :; do wait; done`;
     for (const [script, json] of [
-      ['sleep 200 & echo $! $$; wait', []],
+      ['sleep 900 & echo $! $$; wait', []],
       [patient, ['--json']],
     ] as const) {
-      const lock = start('lock', 'lost', '--ttl', '9s', ...json, ...inShell(script));
+      const lock = startShiftable('lock', 'lost', ...json, ...inShell(script));
       await untilSays(lock, /\d+ \d+\n/);
-      await takeAway('lost');
-      const { code, stderr } = await lock.result;
+      await takeAwayFrom(lock, 'lost');
+      const { code, stderr } = await (script === patient ? skipUntilExit(lock) : lock.result);
       const message = 'the lock lost was lost';
       const error = { error: { code: 'LOCK_LOST', message, exitCode: 8 } };
       expect(code).toBe(8);
@@ -93,7 +133,8 @@ describe('lock', () => {
     expect(lock.stdout()).toContain('ended 4');
     expect(lock.stderr()).toContain('GUARD_FAILED');
     expect((await shared.client.get('state'))?.text()).toBe('theirs');
-    await lock.result;
+    // The release finds that the lock was lost.
+    expect((await lock.result).code).toBe(8);
   });
 
   test('passes on signals, and ends as its command does', async () => {
@@ -112,7 +153,7 @@ describe('lock', () => {
       expect(await result).toMatchObject({ code: 143 });
     }
 
-    const interrupted = start('lock', 'told', '--json', ...inShell('echo ready; exec sleep 200'));
+    const interrupted = start('lock', 'told', '--json', ...inShell('echo ready; exec sleep 900'));
     await untilSays(interrupted, /ready/);
     pressCtrlC(interrupted);
     const { code, stderr } = await interrupted.result;
@@ -177,10 +218,9 @@ describe('elect', () => {
     const observer = start('elect', 'boss', '--observe');
     await untilSays(observer, /^0\t\\none\n/);
     const script = 'echo "term $KVORUM_LOCK_TOKEN"; read -r line; exit 3';
-    const parts = ['elect', 'boss', '--value', 'a:1', '--ttl', '9s', ...inShell(script)];
-    const candidate = startCommand(parts, { environment: shared.environment, keepsInput: true });
+    const candidate = startShiftable('elect', 'boss', '--value', 'a:1', ...inShell(script));
     await untilSays(candidate, /term \d+\n/);
-    await takeAway('boss');
+    await takeAwayFrom(candidate, 'boss');
     await untilSays(candidate, /term \d+\nterm \d+\n/);
     candidate.child.stdin?.write('\n');
     const { code, stdout, stderr } = await candidate.result;
@@ -195,14 +235,16 @@ describe('elect', () => {
   });
 
   test('does not stand again after SIGTERM, though its command outlasts its term', async () => {
-    const script = `trap 'echo told' TERM; echo begun; for turn in 1 2; do sleep 30 & wait; done`;
-    const candidate = start('elect', 'ending', '--ttl', '6s', ...inShell(script));
+    const script = `trap 'echo told' TERM; echo begun; for turn in 1 2; do sleep 900 & wait; done`;
+    const candidate = startShiftable('elect', 'ending', ...inShell(script));
     await untilSays(candidate, /begun\n/);
     candidate.child.kill('SIGTERM');
     await untilSays(candidate, /told\n/);
-    await takeAway('ending');
-    const isDecided = (): boolean =>
-      candidate.child.exitCode !== null || /begun.*begun/s.test(candidate.stdout());
+    await takeAwayFrom(candidate, 'ending');
+    const isDecided = (): boolean => {
+      candidate.skip(ttlMs / 100);
+      return candidate.child.exitCode !== null || /begun.*begun/s.test(candidate.stdout());
+    };
     await until(isDecided, 'its end, or another term');
     expect(candidate.stdout()).not.toMatch(/begun.*begun/s);
     expect(await candidate.result).toMatchObject({ code: 143, stderr: '' });

@@ -3,7 +3,7 @@
 // one writes when it wakes up, believing that nothing has happened, has no effect.
 
 import { afterEach, expect, test } from 'vitest';
-import { aWhile, until } from '../waiting.js';
+import { aWhile, patienceMs, until } from '../waiting.js';
 import {
   endAll,
   startCluster,
@@ -22,16 +22,37 @@ afterEach(endAll);
 function startHolder(
   { cluster }: TestCluster,
   key: string,
-  value: string,
+  value: 'first' | 'second',
   flags: readonly string[] = [],
 ): RunningCommand {
-  const words = [...flags, program, `locks/${key}`, String(ttlMs), key, value, ...cluster.endpoints];
+  // Only the first holder's lease is meant to expire.
+  const leaseMs = value === 'first' ? ttlMs : 2 * patienceMs;
+  const words = [...flags, program, `locks/${key}`, String(leaseMs), key, value, ...cluster.endpoints];
   return startProgram(process.execPath, words, { keepsInput: true });
 }
 
 async function tokenOf(holder: RunningCommand): Promise<number> {
   await untilSays(holder, /held \d+\n/);
   return Number(/held (\d+)/.exec(holder.stdout())?.[1]);
+}
+
+/** A stall may cost the holder its short lease before its first write. Then another one is started. */
+async function startFirst(
+  running: TestCluster,
+  key: string,
+  flags: readonly string[],
+): Promise<RunningCommand> {
+  for (;;) {
+    const holder = startHolder(running, key, 'first', flags);
+    const outcome = await until(async () => {
+      const hasFailed = holder.stdout().includes('refused') || holder.child.exitCode !== null;
+      return (await running.client.get(key)) === undefined ? hasFailed && 'failed' : 'written';
+    }, 'a write of the first holder');
+    if (outcome === 'written') return holder;
+    // Anything but a late cluster is a bug, and would repeat for ever.
+    expect(holder.stdout() + holder.stderr()).toMatch(/refused|UNAVAILABLE|TIMEOUT/);
+    holder.child.kill('SIGKILL');
+  }
 }
 
 /** Gives the first holder, which was stopped and has woken up. `flags`: of its Node. */
@@ -44,9 +65,8 @@ async function overtake(
   const writtenBy = (value: string): Promise<boolean> =>
     until(async () => (await client.get(key))?.text() === value, `a write of the ${value}`);
 
-  const first = startHolder(running, key, 'first', flags);
+  const first = await startFirst(running, key, flags);
   const firstToken = await tokenOf(first);
-  await writtenBy('first');
   first.child.kill('SIGSTOP');
   const stoppedAtMs = performance.now();
 
@@ -77,6 +97,6 @@ test('a holder that was suspended for three times its time writes nothing more',
   // It knew of its loss by its own clock, before the cluster told it.
   expect(stopped.stdout()).toMatch(/^held \d+\naborted: .* could not be kept in time: .*\nrefused\n$/);
   // None of its alarms is due when it wakes up: the wall clock tells it at the next one.
-  expect(withClock.stderr()).toMatch('time was left out');
+  await untilSays(withClock, /time was left out/);
   expect(withClock.stdout()).toMatch('could not be kept in time');
 });

@@ -2,16 +2,15 @@
 // work is done; everybody else can see who that is.
 
 import { KvorumError } from '../../base/errors.js';
-import type { Revision } from '../../kv/commands.js';
 import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Kvorum } from '../kvorum.js';
 import type { Holders } from '../leases/holders.js';
-import type { BytesLike } from '../options.js';
+import type { BytesLike, WatchPosition } from '../options.js';
 import { Patience } from '../patience.js';
 import { nextOrStall } from '../watch/stalls.js';
-import type { Watch } from '../watch/types.js';
-import { contendersOf, lookAt, type LineState } from './line.js';
+import type { WatchEvent } from '../watch/types.js';
+import { contendersOf, lookAt, type Contender } from './line.js';
 import type { Locks } from './locks.js';
 import { seenThrough } from './see-through.js';
 import type { Leader, LeadFunction } from './types.js';
@@ -72,7 +71,7 @@ function bytesOf(value: BytesLike): string | Uint8Array {
 }
 
 interface Observer {
-  readonly kv: Pick<Kvorum, 'watch' | 'range'>;
+  readonly kv: Pick<Kvorum, 'watch' | 'range' | 'changesSince'>;
   readonly engine: ClientEngine;
   readonly name: string;
   readonly signal: AbortSignal | undefined;
@@ -97,13 +96,8 @@ async function* changesOfLeader(
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   /** Of the leader that was reported last; 0: none. */
   let token: number | undefined;
-  let newest: Revision = 0;
   try {
-    for await (const { contenders, revision } of statesOf(observer, patience)) {
-      // After a poll, the next watch may start on a node that lags behind it.
-      if (revision < newest) continue;
-      newest = revision;
-      const [first] = contenders;
+    for await (const [first] of statesOf(observer, patience)) {
       if ((first?.token ?? 0) === token) continue;
       token = first?.token ?? 0;
       yield first && { token: first.token, leaseId: first.entry.leaseId, entry: first.entry };
@@ -115,33 +109,83 @@ async function* changesOfLeader(
 }
 
 /** The candidates after each change, from a watch, or by polling while the watch stalls. */
-async function* statesOf(
-  { kv, engine, name, signal }: Observer,
-  patience: Patience,
-): AsyncGenerator<LineState> {
-  const prefix = `${name}/`;
-  const candidates = new Map<string, Leader['entry']>();
-  const open = (): Watch => kv.watch({ prefix, current: true, signal });
-  let watch = open();
-  try {
-    for (;;) {
-      const batch = await patience.race(nextOrStall(engine, watch));
-      if (batch === undefined) return;
-      if (batch === 'stalled') {
-        watch.close();
-        yield await patience.race(lookAt(kv, prefix, { ...seenThrough, signal }));
-        watch = open();
-        continue;
+async function* statesOf(observer: Observer, patience: Patience): AsyncGenerator<readonly Contender[]> {
+  const { kv, engine, name, signal } = observer;
+  const candidates = new Candidates(`${name}/`);
+  for (;;) {
+    const { prefix, position } = candidates;
+    const watch = kv.watch({ prefix, signal, ...(position ? { startAfter: position } : { current: true }) });
+    try {
+      for (;;) {
+        const batch = await patience.race(nextOrStall(engine, watch));
+        if (batch === undefined) return;
+        if (batch === 'stalled') break;
+        if (batch.kind === 'resync' && batch.isFirst) candidates.clear();
+        for (const event of batch.events) candidates.apply(event);
+        if (batch.kind === 'changes' || !batch.more) candidates.position = batch.position;
+        if (!batch.more) yield candidates.inOrder();
       }
-      if (batch.kind === 'resync' && batch.isFirst) candidates.clear();
-      for (const { keyText, entry } of batch.events) {
-        if (entry === undefined) candidates.delete(keyText);
-        else candidates.set(keyText, entry);
-      }
-      if (!batch.more)
-        yield { contenders: contendersOf(prefix, [...candidates.values()]), revision: batch.revision };
+    } finally {
+      watch.close();
     }
-  } finally {
-    watch.close();
+    yield* poll(observer, candidates, patience);
+  }
+}
+
+/** Reads the changes that the watch has not delivered, so that no term is skipped while history lasts. */
+async function* poll(
+  { kv, signal }: Observer,
+  candidates: Candidates,
+  patience: Patience,
+): AsyncGenerator<readonly Contender[]> {
+  const options = { ...seenThrough, signal };
+  const { prefix } = candidates;
+  try {
+    let revision: number | undefined;
+    while (candidates.position !== undefined) {
+      const page = await patience.race(kv.changesSince(candidates.position, { prefix, ...options }));
+      for (const event of page.events) {
+        if (revision !== undefined && event.revision > revision) yield candidates.inOrder();
+        candidates.apply(event);
+        ({ revision } = event);
+      }
+      candidates.position = page.position;
+      if (page.more) continue;
+      yield candidates.inOrder();
+      return;
+    }
+  } catch (error) {
+    if (!KvorumError.is(error, 'COMPACTED')) throw error;
+  }
+  const { contenders, revision } = await patience.race(lookAt(kv, prefix, options));
+  candidates.clear();
+  for (const { entry } of contenders) candidates.apply({ keyText: entry.keyText, entry });
+  candidates.position = { revision };
+  yield contenders;
+}
+
+/** The keys under the name of an election. */
+class Candidates {
+  readonly prefix: string;
+  /** Up to where they are known; `undefined` until all have been read once. */
+  position: WatchPosition | undefined;
+  readonly #entries = new Map<string, Leader['entry']>();
+
+  constructor(prefix: string) {
+    this.prefix = prefix;
+  }
+
+  apply({ keyText, entry }: Pick<WatchEvent, 'keyText' | 'entry'>): void {
+    if (entry === undefined) this.#entries.delete(keyText);
+    else this.#entries.set(keyText, entry);
+  }
+
+  clear(): void {
+    this.#entries.clear();
+    this.position = undefined;
+  }
+
+  inOrder(): readonly Contender[] {
+    return contendersOf(this.prefix, [...this.#entries.values()]);
   }
 }
