@@ -490,6 +490,24 @@ test('a target that took over from a lost source is never overwritten', async ()
   expect(await stateOf(source)).toEqual([['balance', '5']]);
 });
 
+test('a target below format level 7 is released with a warning that says how to raise its revision', async () => {
+  await using pair = await Pair.start();
+  const refuse = (): Promise<never> => Promise.reject(new KvorumError('UNSUPPORTED', 'format level 6'));
+  const older = new Proxy(pair.target, {
+    get: (of, name): unknown =>
+      name === 'raiseRevision' ? refuse : (Reflect.get(of, name) as () => void).bind(of),
+  });
+  const advice = /kvorum upgrade.*kvorum raise-revision \d{16}/;
+  await pair.source.put('a', '1');
+  const running = pair.mirror({ target: older, switchOver: true });
+  expect(await running.ended).toBeUndefined();
+  expect(running.mirror.warning).toMatch(advice);
+  await pair.bring({ overwrite: true });
+  expect((await takeOver(older, new AbortController().signal)).warnings).toEqual([
+    expect.stringMatching(advice),
+  ]);
+});
+
 test('a target whose first copy is incomplete does not take over', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;

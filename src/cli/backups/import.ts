@@ -55,7 +55,7 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
     }
   }
   // --if-unchanged writes only keys whose revisions are this cluster's own.
-  let reached = options.keepRevision === true || only === 'unchanged' ? Infinity : 0;
+  let raised: Raised = { reached: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
   const counts: Counts = { written: 0, same: 0, left: 0 };
   let through = 0;
   const progress = json
@@ -64,7 +64,7 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   try {
     for await (const batch of batchesOf(entriesOf(options))) {
       newest = Math.max(newest, ...batch.map(({ modRevision = 0 }) => modRevision));
-      if (newest > reached) reached = await raiseTo(client, newest, options);
+      if (newest > raised.reached) raised = await raiseTo(client, newest, options);
       await writeBatch(client, batch, options, counts);
       through = batch.at(-1)?.number ?? through;
     }
@@ -76,29 +76,31 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   } finally {
     progress?.end();
   }
+  // Only at the end is the newest revision of a pipe known.
+  if (raised.warning !== undefined) say(raised.warning);
   if (json) await writeJson(counts);
   else await writeLine(wordsOf(counts, only));
   if (only === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
 }
 
-/**
- * Keeps later revisions, stamped keys and fencing tokens above those of the exporting cluster. Returns the
- * revision up to which no further raise is needed.
- */
-async function raiseTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<number> {
+interface Raised {
+  /** No further raise is needed up to this revision. */
+  readonly reached: number;
+  readonly warning?: string;
+}
+
+/** Keeps later revisions, stamped keys and fencing tokens above those of the exporting cluster. */
+async function raiseTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<Raised> {
   const { json, timeoutMs, signal } = options;
   const current = async (): Promise<number> =>
     (await client.countWithRevision({ start: 'a', end: 'a\0', timeoutMs, signal })).revision;
   const before = await current();
-  if (before >= wanted) return before;
+  if (before >= wanted) return { reached: before };
   const warning = await raiseOrWarn(client, wanted, { timeoutMs, signal });
-  if (warning !== undefined) {
-    say(warning);
-    return Infinity;
-  }
+  if (warning !== undefined) return { reached: wanted, warning };
   const after = await current();
   if (!json) say(`raised the revision from ${before} to ${after}, past the export's ${wanted}`);
-  return after;
+  return { reached: after };
 }
 
 function wordsOf({ written, same, left }: Counts, only: ImportOptions['only']): string {
