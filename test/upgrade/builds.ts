@@ -1,34 +1,53 @@
-// Packages of two commits, as npm would install them, each in a folder of its own.
+// Builds an earlier commit from the repository's history into a temporary directory.
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import ts from 'typescript';
+import { transformWithOxc } from 'vite';
+import type { connect } from '../../src/client/index.js';
 import { root } from '../e2e/pages.js';
 import { temporaryFolder } from '../e2e/processes.js';
 
-/** The folder of the package. `commit`: `undefined` for the files as they are now, which must be built. */
-export function packageOf(commit: string | undefined): string {
-  const source = commit === undefined ? root : buildOf(commit);
-  const folder = temporaryFolder();
-  execFileSync('npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder], {
-    cwd: source,
-  });
-  execFileSync('sh', ['-c', 'tar -xzf *.tgz'], { cwd: folder });
-  linkModules(join(folder, 'package'));
-  return join(folder, 'package');
+/** The commits that were released, oldest first. */
+export const releases = { protocol2: 'a046669', previous: '13795380' } as const;
+
+/** Returns the directory of the package. It uses the current `node_modules`, and its types are stripped, not checked. */
+export async function buildOf(commit: string): Promise<string> {
+  const directory = temporaryFolder();
+  execFileSync('tar', ['-x'], { cwd: directory, input: archiveOf(commit) });
+  symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+  const sources = readdirSync(join(directory, 'src'), { recursive: true, encoding: 'utf8' });
+  for (const path of sources.filter((name) => name.endsWith('.ts'))) {
+    const source = join(directory, 'src', path);
+    const code = await javaScriptOf(source);
+    const target = join(directory, 'dist', path.replace(/\.ts$/, '.js'));
+    mkdirSync(dirname(target), { recursive: true });
+    writeFileSync(target, code);
+  }
+  return directory;
 }
 
-function buildOf(commit: string): string {
-  const folder = join(temporaryFolder(), 'source');
-  mkdirSync(folder);
-  const files = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 28 });
-  execFileSync('tar', ['-x'], { cwd: folder, input: files });
-  linkModules(folder);
-  execFileSync('npm', ['run', '--silent', 'build'], { cwd: folder, stdio: ['ignore', 'inherit', 'inherit'] });
-  return folder;
+/** Oxc is many times faster than TypeScript, but needs a runtime package to lower `using` for Node 20. */
+async function javaScriptOf(path: string): Promise<string> {
+  const text = readFileSync(path, 'utf8');
+  if (!/\busing \w+ =/.test(text)) return (await transformWithOxc(text, path)).code;
+  const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
+  return ts.transpileModule(text, { compilerOptions }).outputText;
 }
 
-/** What an earlier commit needs is still there; if not, that commit cannot be compared. */
-function linkModules(folder: string): void {
-  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
+function archiveOf(commit: string): Buffer {
+  const paths = ['bin', 'src', 'package.json', 'tsconfig.json'];
+  try {
+    return execFileSync('git', ['archive', commit, ...paths], { cwd: root, maxBuffer: 2 ** 28 });
+  } catch (cause) {
+    throw new Error(`cannot read commit ${commit}; in a shallow clone, run git fetch --unshallow`, { cause });
+  }
+}
+
+/** The `connect` of a built package. */
+export async function connectOf(build: string): Promise<typeof connect> {
+  const url = pathToFileURL(join(build, 'dist/client/index.js')).href;
+  return ((await import(url)) as { readonly connect: typeof connect }).connect;
 }

@@ -1,0 +1,53 @@
+// The current build together with the nodes and clients of earlier releases, which are built from git.
+
+import { afterEach, expect, test } from 'vitest';
+import { freePorts } from '../../src/cli/local-cluster.js';
+import { formatLevels } from '../../src/kv/format-level.js';
+import { buildOf, connectOf, releases } from '../upgrade/builds.js';
+import { MixedCluster } from '../upgrade/cluster.js';
+import { rollingUpgrade } from '../upgrade/rolling-upgrade.js';
+import { patienceMs } from '../waiting.js';
+import { root } from './pages.js';
+import { connectTo, endAll, onEnd } from './processes.js';
+
+afterEach(endAll);
+
+test('a cluster of 13795380 is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases.previous));
+  expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
+  expect(result.refusedBefore).toContain('raiseRevision');
+});
+
+test('between a046669 and this version, a call fails with the side to upgrade', async () => {
+  const oldBuild = await buildOf(releases.protocol2);
+  const [oldCluster, newCluster] = (await freePorts(2)).map((port) => new MixedCluster([port])) as [
+    MixedCluster,
+    MixedCluster,
+  ];
+  oldCluster.start('n1', oldBuild);
+  newCluster.start('n1', root);
+  const refusal = (advice: string): object => ({
+    retryable: false,
+    outcome: 'none',
+    message: expect.stringContaining(advice) as unknown,
+  });
+
+  const newClient = await connectTo(oldCluster.endpoints);
+  await expect(newClient.put('k', 'v')).rejects.toMatchObject({
+    code: 'PROTOCOL',
+    ...refusal('upgrade the node'),
+  });
+
+  const oldConnect = await connectOf(oldBuild);
+  const options = { endpoints: newCluster.endpoints, timeoutMs: patienceMs };
+  await expect(oldConnect(options)).rejects.toMatchObject(refusal('upgrade the client'));
+  const oldClient = await oldConnect({ ...options, lazy: true });
+  onEnd(() => oldClient.close());
+  // The node closes such a connection after five seconds, so on a stalled machine the outcome may be unknown.
+  await expect(oldClient.put('k', 'v')).rejects.toMatchObject({ code: 'PROTOCOL', retryable: false });
+  await expect(oldClient.get('k')).rejects.toMatchObject({
+    code: 'PROTOCOL',
+    ...refusal('upgrade the client'),
+  });
+  expect(await (await connectTo(newCluster.endpoints)).count()).toBe(0);
+});

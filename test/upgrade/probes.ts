@@ -1,0 +1,57 @@
+// Calls that need a format level: each must be refused below its level and work from it on.
+
+import type { KvorumClient } from '../../src/client/index.js';
+import { commandLevels } from '../../src/kv/format-level.js';
+
+/** Something that is taken from a format level on. */
+export interface Probe {
+  readonly name: string;
+  readonly level: number;
+  readonly ask: (kv: KvorumClient) => Promise<unknown>;
+  /** How it fails where it is known: it names a lease or a lock that is not there. */
+  readonly code?: string;
+}
+
+export const probes: readonly Probe[] = [
+  {
+    name: 'txn',
+    level: commandLevels.transaction,
+    ask: (kv) => kv.txn({ success: [{ put: 'new', value: '1' }] }),
+  },
+  { name: 'compact', level: commandLevels.compact, ask: (kv) => kv.compact(1) },
+  { name: 'grantLease', level: commandLevels.grantLease, ask: (kv) => kv.grantLease({ ttlMs: 1_000 }) },
+  {
+    name: 'keepLease',
+    level: commandLevels.keepLeases,
+    ask: (kv) => kv.keepLease(7),
+    code: 'LEASE_NOT_FOUND',
+  },
+  {
+    name: 'revokeLease',
+    level: commandLevels.revokeLease,
+    ask: (kv) => kv.revokeLease(7),
+    code: 'LEASE_NOT_FOUND',
+  },
+  {
+    name: 'put under a lease',
+    level: commandLevels.putWithLease,
+    ask: (kv) => kv.put('new', '1', { lease: 7 }),
+    code: 'LEASE_NOT_FOUND',
+  },
+  {
+    name: 'guard',
+    level: commandLevels.guard,
+    ask: (kv) => kv.put('new', '1', { guard: { key: 'none', token: 1 } }),
+    code: 'GUARD_FAILED',
+  },
+  {
+    name: 'lock',
+    level: commandLevels.guard,
+    ask: (kv) => kv.withLock('lock', (guard) => kv.put('new', '1', { guard })),
+  },
+  {
+    name: 'raiseRevision',
+    level: commandLevels.raiseRevision,
+    ask: async (kv) => kv.raiseRevision((await kv.put('new', '1')).revision + 1_000_000),
+  },
+];

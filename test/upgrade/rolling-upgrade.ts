@@ -1,0 +1,83 @@
+// Upgrades a cluster of an earlier build node by node, under load from clients of both builds, and then raises
+// its format level. Throws if a write is lost or repeated, or if a step behaves otherwise than documented.
+
+import assert from 'node:assert/strict';
+import { freePorts } from '../../src/cli/local-cluster.js';
+import type { KvorumClient } from '../../src/client/index.js';
+import { root } from '../e2e/pages.js';
+import { agreedStatus, connectTo, onEnd, runUntil, untilSays } from '../e2e/processes.js';
+import { patienceMs, until } from '../waiting.js';
+import { connectOf } from './builds.js';
+import { MixedCluster } from './cluster.js';
+import { Load } from './load.js';
+import { probes } from './probes.js';
+
+export interface UpgradeResult {
+  readonly fromLevel: number;
+  readonly toLevel: number;
+  /** The names of the probes that were refused until the format level was raised. */
+  readonly refusedBefore: readonly string[];
+  /** Acknowledged rounds of two writes each: of the earlier client, and of the current one. */
+  readonly rounds: readonly number[];
+}
+
+/** `earlier`: the directory of a built package. The current package must be built too. */
+export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
+  const cluster = new MixedCluster(await freePorts(3));
+  const { endpoints, ids } = cluster;
+  for (const id of ids) cluster.start(id, earlier);
+  const oldClient = await (await connectOf(earlier))({ endpoints, timeoutMs: patienceMs });
+  onEnd(() => oldClient.close());
+  const kv = await connectTo(endpoints);
+  const loads = [new Load(oldClient, 'old/'), new Load(kv, 'new/')];
+  const untilServing = async (): Promise<void> => {
+    await untilCaughtUp(kv);
+    for (const load of loads) await load.untilProgress();
+  };
+  for (const load of loads) await load.start();
+  await untilServing();
+  const fromLevel = await untilCaughtUp(kv);
+  const tooNew = probes.filter(({ level }) => level > fromLevel);
+
+  // n1 returns to the earlier build once, which is allowed until the format level is raised.
+  const steps = [...ids.map((id) => [id, root] as const), ['n1', earlier], ['n1', root]] as const;
+  for (const [id, build] of steps) {
+    await cluster.replace(id, build);
+    await untilServing();
+    for (const { name, ask } of tooNew)
+      await assert.rejects(ask(kv), { code: 'UNSUPPORTED' }, `${name} is refused`);
+  }
+
+  await runUntil(['upgrade', '--yes', '--endpoints', endpoints.join(',')]);
+  await untilServing();
+  const toLevel = await untilCaughtUp(kv);
+  assert.ok(toLevel > fromLevel, `both builds support no more than format level ${fromLevel}`);
+  for (const { ask, code } of probes)
+    await (code === undefined ? ask(kv) : assert.rejects(ask(kv), { code }));
+
+  await cluster.stop('n2');
+  const downgraded = cluster.start('n2', earlier);
+  await untilSays(downgraded, /format level/);
+  assert.notEqual((await downgraded.result).code, 0);
+  cluster.start('n2', root);
+  await untilServing();
+
+  const rounds = await Promise.all(loads.map((load) => load.stopAndVerify()));
+  const { nodes } = await agreedStatus(kv);
+  assert.equal(new Set(nodes.map(({ stateHash }) => stateHash ?? assert.fail('no state hash'))).size, 1);
+  return { fromLevel, toLevel, refusedBefore: tooNew.map(({ name }) => name), rounds };
+}
+
+/** Waits until all nodes have applied what was committed before the call, and returns their format level. */
+async function untilCaughtUp(client: KvorumClient): Promise<number> {
+  const committed = await until(async () => {
+    const { nodes, leader } = await client.status();
+    return nodes.find(({ id }) => id === leader)?.commitIndex;
+  }, 'a leader');
+  return await until(async () => {
+    const { nodes } = await client.status();
+    const isCaughtUp =
+      nodes.length === 3 && nodes.every(({ appliedIndex = -1 }) => appliedIndex >= committed);
+    return isCaughtUp && Math.min(...nodes.map(({ formatLevel = 0 }) => formatLevel));
+  }, 'all nodes to catch up');
+}
