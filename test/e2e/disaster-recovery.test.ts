@@ -94,9 +94,10 @@ test('after a killed restore, a node starts only with a backup', async () => {
 
   execFileSync('mkfifo', ['slow.backup'], { cwd });
   const restoring = startCommand([...copy.start, '--restore', 'slow.backup'], { cwd });
-  await using _pipe = await open(join(cwd, 'slow.backup'), 'w');
+  const pipe = await open(join(cwd, 'slow.backup'), 'w');
   await until(() => existsSync(join(cwd, 'b/db')), 'the restore to begin');
   await kill(restoring);
+  await pipe.close();
   // A refused backup does not make the directory look new again.
   expect((await runCommand([...copy.start, '--restore', 'a.json'], { cwd })).stderr).toContain('CORRUPT');
   const plain = await runCommand(copy.start, { cwd });
