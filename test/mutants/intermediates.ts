@@ -55,7 +55,7 @@ export const intermediateMutants: readonly Mutant[] = [
   {
     id: 'CA5',
     name: 'an intermediate as trust anchor never expires',
-    test: { file, name: 'an expired intermediate is no trust anchor' },
+    test: { file, name: 'an expired intermediate is no trust anchor, for a node or a client' },
     edits: [
       {
         file: 'transport/security.ts',

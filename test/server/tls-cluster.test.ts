@@ -273,6 +273,8 @@ describe('a node is not started', () => {
     expect(parse({ name: 'a/b', tls: {} })).toThrow('file: name must be 1 to 64 letters');
     expect(parse({ name: 'a', tls: { clients: 'some' } })).toThrow('must be "required" or "none"');
     expect(parse({ name: 'a', tls: { names: { x: 'n1' } } })).toThrow('must be node/<id> or user/<name>');
-    expect(parse({ name: 'a', tls: { file: 'x' } })).toThrow('the fields are folder, clients, names');
+    expect(parse({ name: 'a', tls: { file: 'x' } })).toThrow(
+      'the fields are folder, ca, cert, key, denied, clients, names',
+    );
   });
 });
