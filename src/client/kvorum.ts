@@ -353,13 +353,18 @@ export interface Locks {
    */
   tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined>;
 
-  /** Runs `fn` while the lock is held, and releases it. Fails with what `fn` throws, and as `lock` does. */
+  /**
+   * Runs `fn` while the lock is held, and releases it. Fails with what `fn` throws, with LOCK_LOST if the lock
+   * was lost before `fn` returned, and as `lock` does. It is not reentrant: waiting for the same lock inside
+   * `fn` emits a warning.
+   */
   withLock<T>(name: string, fn: LockedFunction<T>, options?: LockOptions): Promise<T>;
 
   /**
    * Stands for election until this client leads, and runs `fn` as long as it does. Ends with what `fn` gives
    * or throws within its term. When the term is over before, `term.signal` aborts, and once `fn` has ended
-   * the client stands again. Fails with ABORTED, and as `lock` does.
+   * the client stands again. It never steps down before `fn` has returned. Fails with ABORTED, and as `lock`
+   * does.
    */
   lead<T>(name: string, fn: LeadFunction<T>, options?: LeadOptions): Promise<T>;
 
@@ -458,7 +463,8 @@ export interface Connection extends AsyncDisposable {
 
   /**
    * Fails what waits with CLOSED, ends the session at the cluster as far as it can be reached, and closes all
-   * connections. Nothing of the client keeps the process alive afterwards. May be called again.
+   * connections. Nothing of the client keeps the process alive afterwards. May be called again. It first
+   * revokes the client's leases, and waits up to 4 s for running functions of `withLock` and `lead`.
    */
   close(): Promise<void>;
 }

@@ -282,7 +282,7 @@ export interface QueueOptions {
 }
 
 export interface TakeOptions {
-  /** Give up after so long, with TIMEOUT. 0 .. 2^31-1; default: never. */
+  /** Give up after so long, with TIMEOUT; 0: try once. 0 .. 2^31-1; default: never. */
   readonly waitMs?: number | undefined;
   /** Gives up waiting: ABORTED. Default: none. */
   readonly signal?: AbortSignal | undefined;
@@ -293,7 +293,7 @@ export interface LeadOptions {
   readonly ttlMs?: number | undefined;
   /** What `leader` tells of this candidate while it leads, such as its address. Default: nothing. */
   readonly value?: BytesLike | undefined;
-  /** Ends the candidacy with ABORTED, also while it leads. Default: none. */
+  /** Ends the candidacy with ABORTED; while it leads, once the function has returned. Default: none. */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -53,7 +53,7 @@ export interface Job extends Guard, AsyncDisposable {
   /** What was put in. */
   readonly entry: Entry;
   readonly lease: LeaseState;
-  /** Aborts when the lease is lost: then somebody else may have it already. */
+  /** Aborts when the claim is lost or its queue is disposed: another worker may have the job already. */
   readonly signal: AbortSignal;
   /**
    * Takes it out of the queue for good. Fails with GUARD_FAILED when it was lost meanwhile, and as `txn`
@@ -65,10 +65,13 @@ export interface Job extends Guard, AsyncDisposable {
   giveBack(options?: WriteOptions): Promise<void>;
 }
 
-/** A queue that many may fill and many may work on. Closing it gives back what this client has taken. */
+/**
+ * A queue that many may fill and many may work on. Disposing it gives back the jobs taken through this object,
+ * and its pending and later `take` calls fail with CLOSED.
+ */
 export interface Queue extends AsyncDisposable {
   readonly name: string;
-  /** Puts a value at its end. Fails as `txn` does. */
+  /** Puts a value at its end. Fails as `txn` does, but never with RESULT_GONE. */
   push(value: BytesLike, options?: WriteOptions): Promise<{ readonly revision: Revision }>;
   /**
    * The oldest value that nobody works on; waits for one. Each is taken by one at a time, and again when that
