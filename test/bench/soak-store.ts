@@ -30,13 +30,14 @@ const seconds = integerParser(1, 86_400)(values.seconds);
 const writerCount = integerParser(1, 1_000)(values.writers);
 const keyCount = integerParser(writerCount, 1_000_000)(values.keys);
 const keyBytes = integerParser(16, 4_096)(values['key-bytes']);
-const logEntriesMax = 100;
+const logEntriesMax = 50;
 const config = {
   store: { cacheBytesMax: 1_024, groupBytesMax: 524_288, groupIntervalMs: 50 },
   wal: { segmentBytes: 1_048_576 },
   snapshot: { logEntriesMax },
 };
 
+const localRead = { consistency: 'serializable', readFrom: 'nearest' } as const;
 const keyOf = (number: number): string => `soak/${number}/`.padEnd(keyBytes, 'x');
 /** The last acknowledged value and revision of each key that exists, by its number. */
 const model = new Map<number, string>();
@@ -59,10 +60,7 @@ async function expectKey(
   where: string,
   isLocal: boolean,
 ): Promise<void> {
-  const entry = await client.get(
-    keyOf(number),
-    isLocal ? { consistency: 'serializable', minRevision: revision } : {},
-  );
+  const entry = await client.get(keyOf(number), isLocal ? { ...localRead, minRevision: revision } : {});
   const found = entry && `${entry.text()}@${entry.modRevision}`;
   assert.equal(
     found,
@@ -171,13 +169,18 @@ async function forceSnapshot(cluster: LocalCluster, client: KvorumClient): Promi
 }
 
 async function readBack(nodeId: string, address: string): Promise<void> {
-  const client = await connect({ endpoints: [address], endpointsOnly: true, timeoutMs: patienceMs });
+  const client = await connect({
+    endpoints: [address],
+    endpointsOnly: true,
+    lazy: true,
+    timeoutMs: patienceMs,
+  });
   try {
     for (let first = 0; first < keyCount; first += 100) {
       const length = Math.min(100, keyCount - first);
       await Promise.all(Array.from({ length }, (_, at) => expectKey(client, first + at, nodeId, true)));
     }
-    const count = await client.count({ prefix: 'soak/', consistency: 'serializable', minRevision: revision });
+    const count = await client.count({ prefix: 'soak/', ...localRead, minRevision: revision });
     assert.equal(count, model.size, `${nodeId} counts ${count} keys, expected ${model.size}`);
   } finally {
     await client.close();
