@@ -4,10 +4,21 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { afterEach, expect, test } from 'vitest';
+import { openFolderBackup } from '../../src/server/backup/folder.js';
 import { freePorts, LocalCluster } from '../../src/cli/local-cluster.js';
+import { partsOf, versionsIn } from '../backup/samples.js';
 import { connectTo, endAll, onEnd, temporaryFolder } from './processes.js';
 
 afterEach(endAll);
+
+/** The current values in an offline backup. */
+async function savedValues(dataDirectory: string): Promise<string[]> {
+  const scratchDirectory = join(temporaryFolder(), 'scratch');
+  await using backup = await openFolderBackup({ dataDirectory, scratchDirectory, currentOnly: true });
+  const pieces = [];
+  for await (const piece of backup) pieces.push(piece);
+  return versionsIn(partsOf(Buffer.concat(pieces))).map(({ value }) => Buffer.from(value).toString());
+}
 
 test('a node serves the newest value from a store whose live record is stale', async () => {
   const cluster = new LocalCluster({
@@ -39,5 +50,6 @@ test('a node serves the newest value from a store whose live record is stale', a
   expect([await swap('paid'), stores()]).toEqual(['new', ['db-2']]);
   expect([await swap('sent'), stores()]).toEqual(['paid', ['db-2']]);
   await asOlderRelease((level) => level.put('L/order', stale));
+  expect(await savedValues(dataDirectory)).toEqual(['sent']);
   expect([await swap('delivered'), stores()]).toEqual(['sent', ['db-3']]);
 });

@@ -125,7 +125,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'LS13',
     'a store of an older release is used as it is',
     ofRebuild('derives live records and tombstones from history'),
-    'server/life/pair.ts',
+    rebuild,
     'store.needsRebuild === true &&',
     'store.needsRebuild === false &&',
   ),
@@ -142,7 +142,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'a rebuild keeps removed history that has come back',
     ofRebuild('a rebuild drops removed history that has come back'),
     rebuild,
-    'next.store, true,',
-    'next.store, false,',
+    'targetName, true,',
+    'targetName, false,',
   ),
 ];

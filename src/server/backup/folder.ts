@@ -27,7 +27,7 @@ import { containStores } from '../containment.js';
 import { readFormationRecord } from '../life/formation-record.js';
 import { systemClock, systemEntropy } from '../platform.js';
 import { applyLog } from './apply-log.js';
-import { openStoreAlone } from './open-store.js';
+import { openScratchStore } from './open-store.js';
 import { guardForReading, type ReadGuard } from './read-guard.js';
 import { copyStore, removeFolder } from './store-copy.js';
 
@@ -145,7 +145,7 @@ class FolderCopy {
         broken(error as Error);
       }
     };
-    const opened = await openStoreAlone(containStores(stores, contain), this.current.store);
+    const opened = await openScratchStore(containStores(stores, contain), this.current.store);
     const { log, commitIndex } = this.openLog(opened.stateMachine.appliedIndex);
     await new Promise<void>((resolve, reject) => {
       broken = (error) => (error === undefined ? resolve() : reject(error));

@@ -2,14 +2,31 @@
 
 import { promisify } from 'node:util';
 import { defined } from '../../base/assert.js';
+import type { Done } from '../../base/env.js';
 import { thisSoftware } from '../../kv/format-level.js';
-import type { Stores } from '../../kv/store.js';
+import type { OpenStore, Stores } from '../../kv/store.js';
+import { stagingStoreName } from '../../storage/folder/current.js';
 import { defaultNodeConfig } from '../config/node-config.js';
-import { openStore, type OpenedStore } from '../life/pair.js';
+import { loadStore, openStore, type OpenedStore } from '../life/pair.js';
+import { copyOlderStore, isUnverified } from '../life/store-rebuild.js';
 
 /** Rejects as `openStore` fails. */
 export async function openStoreAlone(stores: Stores, name: string): Promise<OpenedStore> {
   const options = { stores, software: thisSoftware, config: defaultNodeConfig };
   const open = promisify<OpenedStore | undefined>((done) => openStore(options, name, done));
   return defined(await open(), `the opened store ${name}`);
+}
+
+/** As `openStoreAlone`, in a scratch directory: a store that an older release has opened is rebuilt first. */
+export async function openScratchStore(stores: Stores, name: string): Promise<OpenedStore> {
+  const options = { stores, software: thisSoftware, config: defaultNodeConfig };
+  const open = promisify<OpenStore | undefined>((done) => stores.open(name, done));
+  const store = defined(await open(), `the store ${name}`);
+  if (isUnverified(store)) {
+    const rebuilt = stagingStoreName({ store: name });
+    await promisify((done: Done) => copyOlderStore(options, store, name, rebuilt, done))();
+    return await openStoreAlone(stores, rebuilt);
+  }
+  const load = promisify<OpenedStore | undefined>((done) => loadStore(options, store, done));
+  return defined(await load(), `the opened store ${name}`);
 }

@@ -4,7 +4,6 @@
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { appliedKey } from '../../kv/records/schema.js';
 import { StateMachine } from '../../kv/state-machine.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
@@ -12,7 +11,7 @@ import { stagingStoreName, type Current } from '../../storage/folder/current.js'
 import { damageOf, type Damage } from '../../storage/folder/damage.js';
 import type { ServerEnv } from '../events.js';
 import { openFolderLog, type BootOptions, type Folder, type OpenedLog } from './boot.js';
-import { rebuildStore } from './store-rebuild.js';
+import { isUnverified, rebuildStore } from './store-rebuild.js';
 
 /** A store and what it is the state of. */
 export interface OpenedStore {
@@ -54,17 +53,13 @@ export function openPair(
   };
   options.stores.open(current.store, (openError, store) => {
     if (store === undefined) return loaded(openError ?? notOpened(current.store), undefined);
-    if (!mustRebuild(folder, store)) return loadStore(options, store, loaded);
+    // Until it is a member, a node neither serves reads nor has a `current.json` to switch.
+    if (folder.record?.state !== 'formed' || !isUnverified(store)) return loadStore(options, store, loaded);
     rebuildStore(options, current, store, (error, rebuilt) => {
       if (rebuilt === undefined) loaded(error, undefined);
       else openPair(options, { ...folder, current: rebuilt }, done);
     });
   });
-}
-
-/** Only a member that has applied entries can have written to its store while a snapshot was open. */
-function mustRebuild({ record }: Folder, store: OpenStore): boolean {
-  return store.needsRebuild === true && record?.state === 'formed' && store.getSync(appliedKey) !== undefined;
 }
 
 /**
@@ -82,7 +77,8 @@ export function openStore(
   });
 }
 
-function loadStore(
+/** As `openStore`, for a store that is open. */
+export function loadStore(
   { software, config }: Pick<PairOptions, 'software' | 'config'>,
   store: OpenStore,
   done: (error: Error | undefined, opened: OpenedStore | undefined) => void,

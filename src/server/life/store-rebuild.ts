@@ -6,6 +6,7 @@
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { appliedKey } from '../../kv/records/schema.js';
 import { copyVerified } from '../../kv/snapshot/copy.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
@@ -13,7 +14,13 @@ import { isNoSpace } from '../../storage/disk/no-space.js';
 import { stagingStoreName, writeCurrent, type Current } from '../../storage/folder/current.js';
 import type { BootOptions } from './boot.js';
 
-type RebuildOptions = Pick<BootOptions, 'env' | 'software'> & { readonly stores: Stores };
+type CopyOptions = Pick<BootOptions, 'software'> & { readonly stores: Stores };
+type RebuildOptions = CopyOptions & Pick<BootOptions, 'env'>;
+
+/** A store without an applied record has never been read and written at the same time. */
+export function isUnverified(store: OpenStore): boolean {
+  return store.needsRebuild === true && store.getSync(appliedKey) !== undefined;
+}
 
 /**
  * `source` is the open store of `current`, and is closed when `done` is called. `done` gets the new `Current`,
@@ -28,37 +35,49 @@ export function rebuildStore(
 ): void {
   const { env, stores } = options;
   const next = { ...current, store: stagingStoreName(current) };
-  const bytes = source.bytesOnDisk();
   const startedMs = env.clock.nowMs();
+  env.report({ kind: 'storeRebuildStarted', store: current.store, bytes: source.bytesOnDisk() });
+  copyOlderStore(options, source, current.store, next.store, (error) => {
+    if (error !== undefined) return done(error, undefined);
+    writeCurrent(env.disk, next);
+    env.report({
+      kind: 'storeRebuilt',
+      store: next.store,
+      tookMs: Math.round(env.clock.nowMs() - startedMs),
+    });
+    stores.remove(current.store, (removeError) => {
+      if (removeError !== undefined)
+        env.report({ kind: 'unusedStoreNotRemoved', error: removeError.message });
+      done(undefined, next);
+    });
+  });
+}
+
+/** Makes a verified copy of `source` and closes both. Errors as `rebuildStore`; no copy is left after one. */
+export function copyOlderStore(
+  options: CopyOptions,
+  source: OpenStore,
+  sourceName: string,
+  targetName: string,
+  done: Done,
+): void {
+  const bytes = source.bytesOnDisk();
   const copied: Done = (copyError) => {
     source.close((closeError) => {
       const error = copyError ?? closeError;
-      if (error !== undefined) {
-        return stores.remove(next.store, () => done(explained(error, current.store, bytes), undefined));
-      }
-      writeCurrent(env.disk, next);
-      env.report({
-        kind: 'storeRebuilt',
-        store: next.store,
-        tookMs: Math.round(env.clock.nowMs() - startedMs),
-      });
-      stores.remove(current.store, (removeError) => {
-        if (removeError !== undefined)
-          env.report({ kind: 'unusedStoreNotRemoved', error: removeError.message });
-        done(undefined, next);
-      });
+      if (error === undefined) done(undefined);
+      else options.stores.remove(targetName, () => done(explained(error, sourceName, bytes)));
     });
   };
-  env.report({ kind: 'storeRebuildStarted', store: current.store, bytes });
-  copyInto(options, source, next.store, true, (error) => {
+  copyInto(options, source, targetName, true, (error) => {
     // The first attempt also depends on the live records, which the bug may have made stale.
-    if (isMismatch(error)) copyInto(options, source, next.store, false, copied);
+    if (isMismatch(error)) copyInto(options, source, targetName, false, copied);
     else copied(error);
   });
 }
 
 function copyInto(
-  { stores, software }: RebuildOptions,
+  { stores, software }: CopyOptions,
   source: OpenStore,
   name: string,
   dropsCompacted: boolean,
@@ -88,6 +107,6 @@ function explained(cause: Error, store: string, bytes: number): Error {
     return new KvorumError('CORRUPT', message, { details: { store }, cause });
   }
   if (!isNoSpace(cause)) return cause;
-  const message = `the disk is too full to rebuild the store ${store}, which an older release wrote; nothing was changed: free up to ${bytes} bytes and start again`;
+  const message = `the disk is too full to rebuild the store ${store}, which an older release wrote; nothing was changed: free up to ${bytes} bytes and try again`;
   return new KvorumError('DISK', message, { details: { store, errno: 'ENOSPC' }, cause });
 }
