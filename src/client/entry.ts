@@ -5,18 +5,9 @@
 import { asBuffer, copyBytes, fromByteString, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, Revision } from '../kv/commands.js';
+import { printableBytes } from './printable.js';
 
 const beyondAscii = /[\x80-\xff]/;
-const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
-/** `{ name: text }`, or what is not UTF-8 as `{ nameBase64: … }`. */
-function printable(name: string, bytes: Uint8Array): Record<string, string> {
-  try {
-    return { [name]: strictDecoder.decode(bytes) };
-  } catch {
-    return { [`${name}Base64`]: asBuffer(bytes).toString('base64') };
-  }
-}
 
 /** Characters of a value that are shown when an entry is printed. */
 const shownCharactersMax = 200;
@@ -74,7 +65,7 @@ export class Entry {
   /** For `JSON.stringify`: text, or what is not UTF-8 as base64 in `keyBase64`, `valueBase64`. */
   toJSON(): Record<string, unknown> {
     const { createRevision, modRevision, version, leaseId } = this;
-    const bytes = { ...printable('key', this.key), ...printable('value', this.value) };
+    const bytes = { ...printableBytes('key', this.key), ...printableBytes('value', this.value) };
     return { ...bytes, createRevision, modRevision, version, leaseId };
   }
 

@@ -10,6 +10,7 @@ import type { Revision } from '../kv/commands.js';
 import type { EngineRange } from './engine/requests.js';
 import { restAfter } from './key-order.js';
 import type { EntryRange } from './kvorum.js';
+import { showFields } from './printable.js';
 
 /** What is to be read; `limit` counts the entries of all pages. */
 export type RangeQuery = EngineRange;
@@ -83,5 +84,9 @@ export class PagedRange implements EntryRange {
         minRevision: page.revision,
       };
     }
+  }
+
+  static {
+    showFields(this.prototype, 'EntryRange', ({ revision }) => ({ revision }));
   }
 }

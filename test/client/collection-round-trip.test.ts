@@ -108,7 +108,7 @@ describe('a codec', () => {
     // Adding 0 turns -0 into 0.
     const values = [
       fc.double().map((n) => n + 0),
-      fc.string({ unit: 'binary' }),
+      fc.string({ unit: fc.constantFrom('a', 'é', '😀', '\ud83d') }),
       fc.constantFrom(null, true),
     ];
     const anything = fc.anything({

@@ -15,6 +15,7 @@ import { judge } from '../engine/verdict.js';
 import type { BackupOptions } from '../options.js';
 import { over, Takers } from '../watch/takers.js';
 import type { Backup } from './types.js';
+import { showFields } from '../printable.js';
 
 /** What may be on its way and not taken; one frame more is allowed. */
 const windowBytes = 1_048_576;
@@ -248,6 +249,10 @@ class OpenBackup implements Backup {
       return;
     }
     this.#takers.end(error);
+  }
+
+  static {
+    showFields(this.prototype, 'Backup', ({ header }) => ({ header }));
   }
 }
 

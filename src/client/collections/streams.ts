@@ -15,6 +15,7 @@ import type {
   CollectionWatch,
   WithEvents,
 } from './types.js';
+import { showFields } from '../printable.js';
 
 type ToEntry<Value> = (stored: Entry) => CollectionEntry<Value>;
 
@@ -37,6 +38,10 @@ export class TypedRange<Value> implements CollectionRange<Value> {
 
   async *[Symbol.asyncIterator](): AsyncIterator<CollectionEntry<Value>, void, void> {
     for await (const stored of this.#range) yield this.#toEntry(stored);
+  }
+
+  static {
+    showFields(this.prototype, 'CollectionRange', ({ revision }) => ({ revision }));
   }
 }
 
@@ -136,6 +141,10 @@ export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implement
   async [Symbol.asyncDispose](): Promise<void> {
     await this.return();
   }
+
+  static {
+    showFields(this.prototype, 'CollectionWatch', ({ status, position }) => ({ status, position }));
+  }
 }
 
 export class TypedView<Value> implements CollectionView<Value> {
@@ -198,5 +207,13 @@ export class TypedView<Value> implements CollectionView<Value> {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#view[Symbol.asyncDispose]();
+  }
+
+  static {
+    showFields(this.prototype, 'CollectionView', ({ size, revision, status }) => ({
+      size,
+      revision,
+      status,
+    }));
   }
 }

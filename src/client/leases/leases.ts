@@ -16,6 +16,7 @@ import { Holders } from './holders.js';
 import { LeaseKeeper } from './keeper.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
+import { showFields } from '../printable.js';
 
 interface LeaseKeysPage {
   readonly leaseId: LeaseId;
@@ -347,5 +348,9 @@ class KeptRegistration implements Registration {
     await lease?.[Symbol.asyncDispose]();
     const againMs = Math.min(againMsMin * 2 ** this.#failures++, againMsMax);
     this.#engine.pause(againMs / 2, againMs, () => void this.#begin());
+  }
+
+  static {
+    showFields(this.prototype, 'Registration', ({ lease }) => ({ lease }));
   }
 }

@@ -8,6 +8,7 @@ import type { Alarm } from '../engine/timer-queue.js';
 import type { CallOptions, Guard, WriteOptions } from '../options.js';
 import type { KeptLease, LeaseKeeper } from './keeper.js';
 import type { Lease } from './types.js';
+import { showFields } from '../printable.js';
 
 /** What a lease asks of the cluster. */
 export interface LeaseCalls {
@@ -182,5 +183,14 @@ export class OpenLease implements Lease, KeptLease {
   #lose(how: string): void {
     const fact = `lease ${this.id} of ${this.ttlMs} ms ${how}: what was written under it is gone, or will be`;
     this.close(new KvorumError('LEASE_NOT_FOUND', fact));
+  }
+
+  static {
+    showFields(this.prototype, 'Lease', ({ id, ttlMs, isAlive, remainingMs }) => ({
+      id,
+      ttlMs,
+      isAlive,
+      remainingMs,
+    }));
   }
 }

@@ -9,6 +9,7 @@ import type { CallOptions, LeaseState } from '../options.js';
 import { Patience } from '../patience.js';
 import type { Line } from './line.js';
 import type { Lock } from './types.js';
+import { showFields } from '../printable.js';
 
 const defaultReleaseMs = 10_000;
 /** In place of the error that says so: to make one takes 30 µs, and mostly nobody asks for it. */
@@ -132,6 +133,16 @@ export class OpenLock implements Lock {
 
   get #reason(): unknown {
     return this.#end === released ? new KvorumError('ABORTED', `lock ${this.name} was released`) : this.#end;
+  }
+
+  static {
+    showFields(this.prototype, 'Lock', ({ name, key, token, lease, isHeld }) => ({
+      name,
+      key,
+      token,
+      lease,
+      isHeld,
+    }));
   }
 }
 

@@ -14,6 +14,7 @@ import type { BytesLike, CallOptions } from '../options.js';
 import { Subscription, type Arrived, type WatchQuery } from './subscription.js';
 import { over, Takers } from './takers.js';
 import { WatchEvent, type LiveChanges, type LiveView, type WatchBatch, type WatchStatus } from './types.js';
+import { showFields } from '../printable.js';
 
 type Before = ReadonlyMap<ByteString, Entry | undefined>;
 
@@ -200,6 +201,10 @@ export class OpenLiveView implements LiveView {
     this.#error = error;
     for (const waiter of [...this.#waiters]) waiter.done(error);
     for (const feed of [...this.#feeds]) feed.end(error);
+  }
+
+  static {
+    showFields(this.prototype, 'LiveView', ({ size, revision, status }) => ({ size, revision, status }));
   }
 }
 

@@ -4,6 +4,7 @@ import { fromByteString, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions, WatchPosition } from '../options.js';
+import { printableBytes, showFields } from '../printable.js';
 
 /** One change of one key. */
 export class WatchEvent {
@@ -38,6 +39,17 @@ export class WatchEvent {
   /** The key as UTF-8 text. Bytes that are not UTF-8 become U+FFFD. */
   get keyText(): string {
     return this.entry?.keyText ?? Buffer.from(this.#key, 'latin1').toString('utf8');
+  }
+
+  static {
+    showFields(this.prototype, 'WatchEvent', ({ kind, key, keyText, revision, entry, previous }) => ({
+      kind,
+      ...printableBytes('key', key),
+      keyText,
+      revision,
+      entry,
+      previous,
+    }));
   }
 }
 

@@ -9,6 +9,7 @@ import type { WatchPosition } from '../options.js';
 import { Subscription, type Arrived, type WatchQuery } from './subscription.js';
 import { over, Takers } from './takers.js';
 import type { Watch, WatchBatch, WatchStatus } from './types.js';
+import { showFields } from '../printable.js';
 
 export class OpenWatch implements Watch {
   readonly #engine: ClientEngine;
@@ -155,6 +156,10 @@ export class OpenWatch implements Watch {
     if (this.#signal !== undefined) stopListening(this.#signal, this.#abort);
     this.#settleStarted?.();
     this.#takers.end(error);
+  }
+
+  static {
+    showFields(this.prototype, 'Watch', ({ status, position }) => ({ status, position }));
   }
 }
 

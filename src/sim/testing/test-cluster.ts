@@ -18,6 +18,7 @@ import { Membership } from './members.js';
 import { calmPlan } from './plan.js';
 import { disposedError, OpenCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
+import { showFields } from '../../client/printable.js';
 
 /** A cluster forms in less than a tenth of this. */
 const formingMs = 10_000;
@@ -485,5 +486,15 @@ export class TestCluster implements AsyncDisposable {
     const open = ways.filter(([from, to]) => !this.#cuts.has(`${from}>${to}`));
     for (const [from, to] of open) this.#cuts.add(`${from}>${to}`);
     this.#world.network.block(open);
+  }
+
+  static {
+    showFields(this.prototype, 'TestCluster', ({ seed, nodes, leader, now, events }) => ({
+      seed,
+      nodes,
+      leader,
+      now,
+      events,
+    }));
   }
 }
