@@ -16,7 +16,11 @@ afterEach(() => void vi.useRealTimers());
 
 /** A node with 10 MiB of data, which a scrub at the configured rate verifies in ten seconds. */
 function setUp({ intervalMs = hourMs, busyMs = 0 } = {}) {
-  const node = { generation: 0, finding: undefined as KvorumError | undefined, failures: [] as Error[] };
+  const node = {
+    generation: 0 as number | undefined,
+    finding: undefined as KvorumError | undefined,
+    failures: [] as Error[],
+  };
   const events: NodeEvent[] = [];
   const options: ScrubberOptions = {
     clock: { nowMs: () => Date.now() },
@@ -58,6 +62,15 @@ test('the first scrub begins minutes after the start, and each further one an in
   await vi.advanceTimersByTimeAsync(hourMs);
   expect(kinds().slice(2)).toEqual(['scrubStarted']);
   expect(scrubber.stats).toMatchObject({ isRunning: true, ageMs: hourMs });
+});
+
+test('a background scrub waits without a warning until the node is a running member', async () => {
+  const { node, kinds } = setUp();
+  node.generation = undefined;
+  await vi.advanceTimersByTimeAsync(10 * minuteMs);
+  node.generation = 0;
+  await vi.advanceTimersByTimeAsync(2 * minuteMs);
+  expect(kinds()).toEqual(['scrubStarted', 'scrubCompleted']);
 });
 
 test('an interval of 0 leaves only requested scrubs', async () => {
@@ -103,7 +116,7 @@ test('a finding in a store that a snapshot replaced does not stop the node', asy
   node.finding = corruption;
   const receive = request(scrubber);
   await vi.advanceTimersByTimeAsync(9_999);
-  node.generation++;
+  node.generation = 1;
   await vi.advanceTimersByTimeAsync(1);
   expect(node.failures).toEqual([]);
   expect(receive()).toEqual([undefined, 'UNAVAILABLE']);

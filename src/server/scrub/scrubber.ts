@@ -115,7 +115,10 @@ export class Scrubber implements StreamTopic {
   private schedule(delayMs: Millis): void {
     const { timers, config } = this.options;
     if (config.intervalMs === 0 || this.isStopped) return;
-    this.scheduleTimer = timers.set(Math.min(delayMs, config.intervalMs), () => void this.run());
+    this.scheduleTimer = timers.set(Math.min(delayMs, config.intervalMs), () => {
+      if (this.options.generation() === undefined) this.schedule(retryDelayMs);
+      else void this.run();
+    });
   }
 
   private async run(): Promise<void> {

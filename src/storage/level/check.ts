@@ -6,7 +6,7 @@
 
 import { existsSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { readRecords } from './log-records.js';
 import { readManifest, type Manifest } from './manifest.js';
 import { problemOfBlocks, type TableCheckOptions } from './tables.js';
@@ -21,7 +21,7 @@ const batchHeaderBytes = 12;
  * this bounds the time of a start. The scrub verifies the rest; until then a version is protected by its own
  * check (kv/records/version-record.ts).
  */
-const historyCheckBytesMax = 64 * 1024 * 1024;
+export const historyCheckBytesMax = 64 * 1024 * 1024;
 
 /**
  * What is damaged in the store of `directory`, in words; `undefined` when nothing is found. Data blocks are
@@ -29,7 +29,7 @@ const historyCheckBytesMax = 64 * 1024 * 1024;
  */
 export async function findStoreDamage(
   directory: string,
-  dataBytesMax = basename(directory) === 'history' ? historyCheckBytesMax : Infinity,
+  dataBytesMax = Infinity,
 ): Promise<string | undefined> {
   const names = await namesIn(directory);
   if (!names.some((name) => /^(CURRENT|\d+\.(log|ldb|sst))$/.test(name))) return undefined;

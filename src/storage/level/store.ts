@@ -20,7 +20,7 @@ import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { HistoryPrefix, OpenStore, StoreOperation, StoreRange, StoreRecord } from '../../kv/store.js';
 import { folderInUse } from '../folder/folder-lock.js';
-import { findStoreDamage } from './check.js';
+import { findStoreDamage, historyCheckBytesMax } from './check.js';
 import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncFolder } from '../disk/node-disk.js';
 import { Batch, lentKey, type Database } from './batch.js';
@@ -158,7 +158,7 @@ async function openDatabase(
 async function findHistoryDamage(directory: string, historyDirectory: string): Promise<string | undefined> {
   const hasMain = existsSync(join(directory, 'CURRENT'));
   if (hasMain && !existsSync(historyDirectory)) return `its folder ${historyFolder} is missing`;
-  const damage = await findStoreDamage(historyDirectory);
+  const damage = await findStoreDamage(historyDirectory, historyCheckBytesMax);
   return damage === undefined ? undefined : `in ${historyFolder}, ${damage}`;
 }
 
