@@ -1,6 +1,7 @@
 // All mutants, and those that wait for their feature.
 
 import { certificateMutants } from './certificates.js';
+import { clientCallMutants } from './client-calls.js';
 import { compactionMutants } from './compaction.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
@@ -35,6 +36,7 @@ export const mutants: readonly Mutant[] = [
   ...serviceMutants,
   ...readLevelMutants,
   ...requestPoolMutants,
+  ...clientCallMutants,
   ...transactionMutants,
   ...compactionMutants,
   ...watchMutants,
