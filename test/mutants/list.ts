@@ -11,6 +11,7 @@ import { intermediateMutants } from './intermediates.js';
 import { leaseMutants } from './leases.js';
 import { levelSnapshotMutants } from './level-snapshots.js';
 import { memberCommandMutants } from './member-commands.js';
+import { lockMutants } from './locks.js';
 import { memberMutants } from './members.js';
 import { memoryMutants } from './memory.js';
 import type { LaterMutant, Mutant } from './mutant.js';
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...compactionMutants,
   ...watchMutants,
   ...leaseMutants,
+  ...lockMutants,
   ...principalMutants,
   ...slotMutants,
   ...snapshotMutants,
