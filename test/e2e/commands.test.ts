@@ -359,7 +359,7 @@ describe('errors with --json', () => {
     ['no command', [], { code: 'USAGE', exitCode: 2 }],
     ['an unknown command', ['putt'], { message: expect.stringMatching(/^unknown command 'putt'/) as string }],
     ['a missing argument', ['put', 'a'], { message: "missing required argument 'value'" }],
-    ['a wrong option', ['get', 'a', '--timeout', '5'], { message: expect.stringContaining('5s') as string }],
+    ['a wrong option', ['put', 'a', 'b', '--ttl', '5'], { message: expect.stringContaining('5s') as string }],
     ['two that exclude each other', ['delete', 'a', '--prefix', 'b'], { code: 'USAGE', exitCode: 2 }],
     ['lost bytes', ['get', '\ufffd'], { code: 'USAGE', exitCode: 2 }],
     ['an argument that the client refuses', ['put', '', 'b'], { code: 'INVALID_ARGUMENT', exitCode: 2 }],
