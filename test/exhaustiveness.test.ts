@@ -143,7 +143,7 @@ const cases: readonly Case[] = [
     name: 'Role',
     member: "{ readonly name: 'madeUpRole' }",
     marker: 'madeUpRole',
-    places: ['src/raft/raft.ts', 'src/raft/roles.ts', 'src/server/operate/status.ts'],
+    places: ['src/raft/raft.ts', 'src/raft/roles.ts', 'src/server/life/status.ts'],
   },
   {
     file: 'src/server/events.ts',
@@ -197,14 +197,14 @@ const cases: readonly Case[] = [
     name: 'Standing',
     member: "{ readonly kind: 'madeUpStanding' }",
     marker: 'madeUpStanding',
-    places: ['src/server/life/standing.ts', 'src/server/operate/status.ts'],
+    places: ['src/server/life/standing.ts', 'src/server/life/status.ts'],
   },
   {
-    file: 'src/kv/records/kinds.ts',
+    file: 'src/kv/record-kinds.ts',
     name: 'Contents',
     member: 'madeUpRecord: Head',
     marker: 'madeUpRecord',
-    places: ['src/kv/records/kinds.ts'],
+    places: ['src/kv/record-kinds.ts'],
   },
   {
     file: 'src/storage/events.ts',

@@ -26,7 +26,7 @@ import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Entrance, loadTls, type EntranceOptions, type LoadedTls } from './entrance.js';
 import type { NodeEvent } from './events.js';
 import { EventCounts } from './operate/event-counts.js';
-import { ClusterView } from './life/cluster-view.js';
+import { ClusterView } from './cluster/cluster-view.js';
 import { joinCluster, readOwnFolder, type JoinOptions } from './life/own-folder.js';
 import { AnonymousLeases } from './operate/anonymous-leases.js';
 import { createRoutes } from './operate/http.js';

@@ -5,7 +5,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../src/cli/local-cluster.js';
 import type { ClusterMember, KvorumClient } from '../../src/client/index.js';
-import { makeJoinToken } from '../../src/server/members/local-folder.js';
+import { makeJoinToken } from '../../src/server/local-folder.js';
 import { until } from '../waiting.js';
 import {
   runCommand,

@@ -10,7 +10,7 @@ import {
   soleKeyOf,
   visitTouches,
 } from '../../src/kv/operations/index.js';
-import { recordKindOf, recordKinds } from '../../src/kv/records/kinds.js';
+import { recordKindOf, recordKinds } from '../../src/kv/record-kinds.js';
 import { liveKey, sessionKey, tombstoneKey, versionKey } from '../../src/kv/records/schema.js';
 import { orderedKinds, tableKinds } from '../../src/kv/tables/index.js';
 import { Bench, closeSession, command, del, deleteRange, ifRevision, put } from './helpers.js';

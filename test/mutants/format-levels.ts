@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-const raise = 'server/replica/format-raise.ts';
+const raise = 'server/front/format-raise.ts';
 
 export const formatLevelMutants: readonly Mutant[] = [
   {

@@ -117,7 +117,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'LS12',
     'a backup drops a key whose later deletion was compacted',
     ofPins('keeps a key current that is deleted, compacted and created again after it'),
-    'kv/saved/current-versions.ts',
+    'kv/snapshot/current-versions.ts',
     "return revision === 0 ? 'cut' : revision;",
     'return revision;',
   ),

@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js';
 const membership = 'raft/membership.ts';
 const quorum = 'raft/quorum.ts';
 const nextMembers = 'server/members/next-members.ts';
-const clusterView = 'server/life/cluster-view.ts';
+const clusterView = 'server/cluster/cluster-view.ts';
 
 export const memberMutants: readonly Mutant[] = [
   {

@@ -131,7 +131,7 @@ export const restoreMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'server/life/identity.ts',
+        file: 'server/cluster/identity.ts',
         find: 'if (formed.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {',
         replace: 'if (formed.members.length === 0) {',
       },

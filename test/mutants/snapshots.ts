@@ -65,12 +65,12 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'a node that was wiped comes back under its old identity',
     edits: [
       {
-        file: 'server/life/identity.ts',
+        file: 'server/cluster/identity.ts',
         find: 'return hello.instanceId === member.instanceId ? undefined',
         replace: 'return member.instanceId !== undefined ? undefined',
       },
       {
-        file: 'server/life/identity.ts',
+        file: 'server/cluster/identity.ts',
         find: 'if (member.instanceId !== own.instanceId) return',
         replace: 'if (member.instanceId === undefined) return',
       },

@@ -39,7 +39,7 @@ export const strangerMutants: readonly Mutant[] = [
     test: { file: 'test/server/forming.test.ts', name: 'identity refuses a stranger' },
     edits: [
       {
-        file: 'server/life/identity.ts',
+        file: 'server/cluster/identity.ts',
         find: 'is not a member of the cluster of node ${own.nodeId}`;',
         replace: 'is not a member of cluster ${formed.clusterId} of node ${own.nodeId}`;',
       },

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { addressFault, splitAddress } from '../../src/server/config/address.js';
-import { ClusterView } from '../../src/server/life/cluster-view.js';
+import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { listenOnceKnown } from '../../src/server/listening.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import {

@@ -9,7 +9,8 @@ import { checkLogLevels, checkPayloads } from '../../src/server/replica/entry-ch
 import { refuseByLevel } from '../../src/server/front/level-check.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { Deadlines } from '../../src/server/replica/deadlines.js';
-import { FormatRaise, levelOfState } from '../../src/server/replica/format-raise.js';
+import { FormatRaise } from '../../src/server/front/format-raise.js';
+import { levelOfState } from '../../src/server/replica/format-level.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import type { LoopInput } from '../../src/server/replica/loop.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';

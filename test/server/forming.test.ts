@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ClusterView } from '../../src/server/life/cluster-view.js';
+import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { FirstStart } from '../../src/server/life/forming.js';
 import {
   outdatedBy,
@@ -8,7 +8,7 @@ import {
   refusePeer,
   turnedAwayFor,
   type OwnIdentity,
-} from '../../src/server/life/identity.js';
+} from '../../src/server/cluster/identity.js';
 import { encodeFormation, type Formation } from '../../src/wire/commands/entry-codec.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import type { PeerFormation, PeerHello, PeerRefusal } from '../../src/wire/peers/frames.js';

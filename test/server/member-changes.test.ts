@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import type { PeerProgress } from '../../src/raft/raft.js';
 import type { Configuration } from '../../src/raft/types.js';
 import type { AnswerFrame, Caller } from '../../src/server/front/caller.js';
-import { ClusterView } from '../../src/server/life/cluster-view.js';
+import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { Introduction } from '../../src/server/members/introduction.js';
 import type { MemberChangesContext } from '../../src/server/members/context.js';
 import { MemberChanges, type MemberRequest } from '../../src/server/members/member-changes.js';

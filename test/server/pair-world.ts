@@ -11,7 +11,7 @@ import { hashTableRecord } from '../../src/kv/tables/table.js';
 import { thisSoftware, type Software } from '../../src/kv/format-level.js';
 import type { OpenStore, Stores } from '../../src/kv/store.js';
 import { openFolder, type BootOptions } from '../../src/server/life/boot.js';
-import { writeFormationRecord, type FormationRecord } from '../../src/server/life/formation-record.js';
+import { writeFormationRecord, type FormationRecord } from '../../src/server/cluster/formation-record.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import { openPair, removeUnusedStores, type OpenedFolder } from '../../src/server/life/pair.js';

@@ -13,7 +13,7 @@ import {
 } from '../../src/server/life/install.js';
 import { openStore } from '../../src/server/life/pair.js';
 import { rebuildPair } from '../../src/server/life/rebuild.js';
-import { writeFormationRecord } from '../../src/server/life/formation-record.js';
+import { writeFormationRecord } from '../../src/server/cluster/formation-record.js';
 import { firstCurrent, readCurrent } from '../../src/storage/folder/current.js';
 import { writeNote, type Damage } from '../../src/storage/folder/damage.js';
 import { isNoSpace } from '../../src/storage/disk/no-space.js';

@@ -8,7 +8,7 @@ import { pause } from '../../chaos/clock.js';
 import type { ChaosNode, Departure } from '../../chaos/control.js';
 import { readAgain } from '../../chaos/credentials.js';
 import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../../client/index.js';
-import { makeJoinToken, ownFolderAt } from '../../server/members/local-folder.js';
+import { makeJoinToken, ownFolderAt } from '../../server/local-folder.js';
 
 export interface NewcomersOptions {
   readonly nodes: readonly ChaosNode[];

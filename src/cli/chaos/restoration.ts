@@ -9,7 +9,7 @@ import type { ChaosNode } from '../../chaos/control.js';
 import { readAgain } from '../../chaos/credentials.js';
 import { connect, KvorumError, type TlsOptions } from '../../client/index.js';
 import { openFolderBackup } from '../../server/backup/folder.js';
-import { ownFolderAt } from '../../server/members/local-folder.js';
+import { ownFolderAt } from '../../server/local-folder.js';
 import { ranked } from '../backups/ranking.js';
 
 export interface RestorationOptions {

@@ -61,7 +61,7 @@ function addToken(member: Command): void {
     .addOption(timeOption('--ttl <time>', 'how long the token is good').default(3_600_000, '1h'))
     .option('--json', 'print JSON: one document, or one line per record')
     .action(async ({ dataDir, ttl, json }: TokenFlags) => {
-      const { makeJoinToken } = await import('../../server/members/local-folder.js');
+      const { makeJoinToken } = await import('../../server/local-folder.js');
       const token = makeJoinToken(dataDir, ttl);
       if (json) await writeJson({ token, ttlMs: ttl });
       else await writeLine(token);

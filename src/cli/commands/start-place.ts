@@ -51,7 +51,7 @@ export interface StartPlace {
  */
 export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<StartPlace> {
   checkFlags(flags);
-  const { ownFolderAt } = await import('../../server/members/local-folder.js');
+  const { ownFolderAt } = await import('../../server/local-folder.js');
   const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
   const known = dataDirectory === undefined ? undefined : ownFolderAt(dataDirectory);
   const name = flags.node ?? known?.name;

@@ -130,7 +130,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     if (flags.restore !== undefined) {
       // Before a large file is read in vain.
       (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
-      (await import('../../server/members/local-folder.js')).checkNoMemberAt(dataDirectory);
+      (await import('../../server/local-folder.js')).checkNoMemberAt(dataDirectory);
       const { openBackupToRestore } = await import('../../server/backup/file.js');
       backup = await openBackupToRestore(flags.restore, dataDirectory, stopping.signal);
     }

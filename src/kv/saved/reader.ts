@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { failureOf } from '../records/failure.js';
-import { recordKinds } from '../records/kinds.js';
+import { recordKinds } from '../record-kinds.js';
 import {
   folderRange,
   historyPage,
@@ -19,7 +19,7 @@ import { readViewState } from '../snapshot/reader.js';
 import { hashHex } from '../state-hash.js';
 import type { StoreRecord, StoreView } from '../store.js';
 import { momentRecord } from '../tables/moments.js';
-import { CurrentVersions } from './current-versions.js';
+import { CurrentVersions } from '../snapshot/current-versions.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 

@@ -19,7 +19,7 @@ import {
   type RemovalRecord,
 } from '../records/schema.js';
 import { failureOf } from '../records/failure.js';
-import { recordKinds } from '../records/kinds.js';
+import { recordKinds } from '../record-kinds.js';
 import type { StoreRange, StoreRecord, StoreView } from '../store.js';
 import { orderedKinds, type TableKinds } from '../tables/index.js';
 import type { TableKind } from '../tables/table.js';

@@ -24,7 +24,7 @@ import { LevelStores } from '../../storage/level/stores.js';
 import { openReadOnlyWal, type ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
 import { containStores } from '../containment.js';
-import { readFormationRecord } from '../life/formation-record.js';
+import { readFormationRecord } from '../cluster/formation-record.js';
 import { systemClock, systemEntropy } from '../platform.js';
 import { applyLog } from './apply-log.js';
 import { openScratchStore } from './open-store.js';

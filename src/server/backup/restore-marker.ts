@@ -3,7 +3,7 @@
 
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { readFormationRecord } from '../life/formation-record.js';
+import { readFormationRecord } from '../cluster/formation-record.js';
 
 const markerPath = 'RESTORING';
 

@@ -11,7 +11,7 @@ import type { Stores } from '../../kv/store.js';
 import { firstCurrent, readCurrent } from '../../storage/folder/current.js';
 import { openDataFolder } from '../../storage/folder/data-folder.js';
 import { walExists } from '../../storage/wal/wal.js';
-import { readFormationRecord, writeFormationRecord } from '../life/formation-record.js';
+import { readFormationRecord, writeFormationRecord } from '../cluster/formation-record.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { ClusterSecret } from '../peers/secret.js';
 import { systemClock } from '../platform.js';

@@ -34,7 +34,7 @@ import {
   writeFormationRecord,
   type FormationRecord,
   type Membership,
-} from './formation-record.js';
+} from '../cluster/formation-record.js';
 import type { Member } from '../../wire/clients/answers.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Diverged } from '../replica/divergence.js';

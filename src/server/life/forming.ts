@@ -15,9 +15,9 @@ import { decodeFormation } from '../../wire/commands/entry-codec.js';
 import { decodeMembers } from '../../wire/commands/members.js';
 import type { PeerFormation, PeerHello } from '../../wire/peers/frames.js';
 import { ClusterSecret } from '../peers/secret.js';
-import type { ClusterView } from './cluster-view.js';
-import type { Membership } from './formation-record.js';
-import { refuseFormation, type OwnIdentity } from './identity.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
+import type { Membership } from '../cluster/formation-record.js';
+import { refuseFormation, type OwnIdentity } from '../cluster/identity.js';
 
 export interface FormingOptions {
   readonly own: OwnIdentity;

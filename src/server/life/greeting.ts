@@ -5,9 +5,9 @@ import type { ServerHello } from '../../wire/clients/answers.js';
 import type { PeerFormation } from '../../wire/peers/frames.js';
 import type { PeerClaim } from '../../wire/peers/proof-input.js';
 import { ownVersions } from '../../wire/versions.js';
-import type { ClusterView } from './cluster-view.js';
-import type { Membership } from './formation-record.js';
-import type { OwnIdentity } from './identity.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
+import type { Membership } from '../cluster/formation-record.js';
+import type { OwnIdentity } from '../cluster/identity.js';
 import type { OwnSide } from '../peers/own-side.js';
 import { formatLevelOf, type Running } from './standing.js';
 

@@ -18,13 +18,13 @@ import type { ServerHello } from '../../wire/clients/answers.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import type { PeerFormation, PeerHello, PeerRefusal } from '../../wire/peers/frames.js';
 import { formOnDisk, openFolder, reportDifferences, type Folder, type OpenedLog } from './boot.js';
-import type { ClusterView } from './cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Contain } from '../containment.js';
 import type { ServerEnv } from '../events.js';
 import type { Clients } from '../front/clients.js';
 import { FirstStart, type FormingStep } from './forming.js';
 import { formationFrame, memberSide, serverHelloOf, unformedSide } from './greeting.js';
-import type { MembersAt } from './formation-record.js';
+import type { MembersAt } from '../cluster/formation-record.js';
 import {
   outdatedBy,
   refuseLevel,
@@ -32,7 +32,7 @@ import {
   refuseRemoved,
   turnedAwayFor,
   type OwnIdentity,
-} from './identity.js';
+} from '../cluster/identity.js';
 import { Installer, noSpacePauseMs } from './install.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { OwnRecord } from './own-record.js';
@@ -46,7 +46,7 @@ import {
 import type { OwnSide, ProvedPeer } from '../peers/own-side.js';
 import type { Peers } from '../peers/peers.js';
 import { ClusterSecret } from '../peers/secret.js';
-import { statusOf } from '../operate/status.js';
+import { statusOf } from './status.js';
 import { rebuildPair, unrepairable, type NewPair } from './rebuild.js';
 import { RecoveryWait } from './recovery-wait.js';
 import { Replacements } from './replacements.js';

@@ -11,7 +11,11 @@ import { decodeMembers, membersOf, type MemberRole } from '../../wire/commands/m
 import type { JoinAnswer } from '../../wire/clients/answers.js';
 import { Introduction, type Newcomer } from '../members/introduction.js';
 import type { JoinToken } from '../members/token.js';
-import { readFormationRecord, writeFormationRecord, type FormationRecord } from './formation-record.js';
+import {
+  readFormationRecord,
+  writeFormationRecord,
+  type FormationRecord,
+} from '../cluster/formation-record.js';
 
 export interface OwnFolder {
   /** What the node is called. */

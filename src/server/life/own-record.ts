@@ -6,7 +6,7 @@
 import type { Disk, Timers } from '../../base/env.js';
 import { defined } from '../../base/assert.js';
 import { isNoSpace } from '../../storage/disk/no-space.js';
-import { writeFormationRecord, type MembersAt, type Membership } from './formation-record.js';
+import { writeFormationRecord, type MembersAt, type Membership } from '../cluster/formation-record.js';
 import { noSpacePauseMs } from './install.js';
 
 export interface OwnRecordOptions {

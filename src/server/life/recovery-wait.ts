@@ -6,7 +6,7 @@ import type { NodeId, Report, Timers } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
 import type { Damage } from '../../storage/folder/damage.js';
 import type { NodeEvent } from '../events.js';
-import type { ClusterView } from './cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import { RecoveryRule, type HeardMember } from './recovering.js';
 
 export interface RecoveryWaitOptions {

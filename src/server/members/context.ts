@@ -2,7 +2,7 @@
 // leader before it begins a change.
 
 import type { Millis, NodeId } from '../../base/env.js';
-import type { Membership } from '../life/formation-record.js';
+import type { Membership } from '../cluster/formation-record.js';
 import type { ReplicaContext } from '../replica/context.js';
 
 export interface MemberChangesContext extends Pick<

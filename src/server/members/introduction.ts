@@ -23,7 +23,7 @@ import type { JoinAnswer } from '../../wire/clients/answers.js';
 import type { JoinRequest } from '../../wire/clients/requests.js';
 import { decodeFormation, encodeFormation } from '../../wire/commands/entry-codec.js';
 import { entryLimits } from '../../wire/limits.js';
-import type { Membership } from '../life/formation-record.js';
+import type { Membership } from '../cluster/formation-record.js';
 import { ClusterSecret } from '../peers/secret.js';
 import type { JoinToken } from './token.js';
 

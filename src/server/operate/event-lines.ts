@@ -4,6 +4,7 @@
 import type { LogFields } from '../../base/env.js';
 import { raftSettings } from '../../raft/config.js';
 import type { EventOf, NodeEvent, NodeEventKind } from '../events.js';
+import { whyRemoved } from '../snapshots/figures.js';
 
 export interface EventLine<E extends NodeEvent> {
   readonly level: 'debug' | 'info' | 'warn' | 'error';
@@ -22,12 +23,6 @@ export interface EventLine<E extends NodeEvent> {
    */
   readonly byAnyone?: true;
 }
-
-/** Why a staging store goes that nothing went wrong with. */
-export const whyRemoved: Readonly<Record<EventOf<'stagingRemoved'>['why'], string>> = {
-  idle: 'nothing came for it',
-  unneeded: 'it is not needed any more',
-};
 
 const none = (): LogFields => ({});
 const ofDisk = (): string => 'disk';

@@ -15,8 +15,8 @@ import type { ServerEnv } from '../events.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Clients } from '../front/clients.js';
 import type { Peers } from '../peers/peers.js';
-import type { ClusterView } from '../life/cluster-view.js';
-import type { Membership } from '../life/formation-record.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
+import type { Membership } from '../cluster/formation-record.js';
 import type { RaftLoop } from './loop.js';
 
 /** What a replica is made of, and whom it tells. */

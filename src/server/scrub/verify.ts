@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { failureOf } from '../../kv/records/failure.js';
-import { recordKindOf, recordKinds } from '../../kv/records/kinds.js';
+import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
 import { isSealed } from '../../kv/records/record-check.js';
 import { rotten } from '../../kv/records/schema.js';
 import type { Raft } from '../../raft/raft.js';

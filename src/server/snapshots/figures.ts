@@ -2,8 +2,14 @@
 // the log while a member waits. Only shown: nothing may be decided by them.
 
 import type { Report, Timers } from '../../base/env.js';
-import type { NodeEvent } from '../events.js';
+import type { EventOf, NodeEvent } from '../events.js';
 import type { Raft } from '../../raft/raft.js';
+
+/** Why a staging store goes that nothing went wrong with. */
+export const whyRemoved: Readonly<Record<EventOf<'stagingRemoved'>['why'], string>> = {
+  idle: 'nothing came for it',
+  unneeded: 'it is not needed any more',
+};
 
 /** Since the start of the process. */
 export interface SnapshotFigures {

@@ -18,7 +18,7 @@ import type {
 } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
 import type { EventOf, NodeEvent } from '../events.js';
-import { whyRemoved } from '../operate/event-lines.js';
+import { whyRemoved } from './figures.js';
 import { windowChunks } from './outgoing.js';
 import { StagingStore } from './staging-store.js';
 

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { EngineChangeMember } from '../../client/engine/requests.js';
-import { readFormationRecord } from '../../server/life/formation-record.js';
+import { readFormationRecord } from '../../server/cluster/formation-record.js';
 import { makeToken } from '../../server/members/token.js';
 import type { ClusterSecret } from '../../server/peers/secret.js';
 import type { Plan } from '../plan/plan.js';

@@ -6,7 +6,7 @@ import * as fs from 'node:fs';
 import type { Millis, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { StorageEvent } from '../events.js';
-import { errnoOf } from '../wal/segments.js';
+import { errnoOf } from './errno.js';
 
 /** Of the system, as a test may replace them. */
 export interface DescriptorCalls {

@@ -2,7 +2,7 @@
 // nothing where it was met before anything in use was changed.
 
 import { KvorumError } from '../../base/errors.js';
-import { errnoOf } from '../wal/segments.js';
+import { errnoOf } from './errno.js';
 
 /** Whether it was the disk, or its quota, that had no room. */
 export function isNoSpace(error: unknown): boolean {

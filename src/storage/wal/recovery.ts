@@ -12,6 +12,7 @@ import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { HardState, LogEntry, LogIndex } from '../../raft/types.js';
+import { errnoOf } from '../disk/errno.js';
 import { zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { SegmentBatches, type Batch } from './batches.js';
@@ -33,7 +34,6 @@ import {
 import { WalIndex } from './index-of-entries.js';
 import type { SealedSegment } from './sealed.js';
 import {
-  errnoOf,
   listSegments,
   removeUnfinished,
   segmentPath,

@@ -17,6 +17,7 @@ import type {
   Timers,
 } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { errnoOf } from '../disk/errno.js';
 import { overwriteWithZeros, zeroFill } from '../disk/zeros.js';
 import type { StorageEvent } from '../events.js';
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed, type SegmentHeader } from './format.js';
@@ -84,19 +85,6 @@ export function newSegmentHeader(options: SegmentOptions, segmentNumber: number)
     clusterId: options.clusterId,
     nodeId: options.nodeId,
   };
-}
-
-/**
- * The operating system's name for a failure (`ENOSPC`), from the error of any Disk; `undefined` if it has
- * none.
- */
-export function errnoOf(error: unknown): string | undefined {
-  if (KvorumError.is(error)) {
-    const errno = error.details['errno'];
-    return typeof errno === 'string' ? errno : errnoOf(error.cause);
-  }
-  if (error instanceof Error && 'code' in error && typeof error.code === 'string') return error.code;
-  return undefined;
 }
 
 /** The `DISK` error that stops a node: what failed, in which file, at which offset, and the errno. */

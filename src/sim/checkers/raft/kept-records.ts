@@ -14,7 +14,7 @@ import {
   placeOf,
   tombstonePrefix,
 } from '../../../kv/records/schema.js';
-import { recordKindOf } from '../../../kv/records/kinds.js';
+import { recordKindOf } from '../../../kv/record-kinds.js';
 import { decodeVersion } from '../../../kv/records/version-record.js';
 import type { StoreRecord } from '../../../kv/store.js';
 

@@ -6,7 +6,7 @@
 // while it lasts, committed.ts compares the state hash of each index.
 
 import type { ByteString } from '../../../base/bytes.js';
-import { recordKindOf } from '../../../kv/records/kinds.js';
+import { recordKindOf } from '../../../kv/record-kinds.js';
 import { milestonesInReach, unknownMilestones } from '../../../kv/records/milestones.js';
 import {
   appliedKey,

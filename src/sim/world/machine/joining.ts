@@ -5,7 +5,7 @@
 import type { Disk, NodeId } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
 import { ClientEngine } from '../../../client/engine/engine.js';
-import { writeFormationRecord } from '../../../server/life/formation-record.js';
+import { writeFormationRecord } from '../../../server/cluster/formation-record.js';
 import { readOwnFolder, type OwnFolder } from '../../../server/life/own-folder.js';
 import { Introduction, type Newcomer } from '../../../server/members/introduction.js';
 import { readToken } from '../../../server/members/token.js';

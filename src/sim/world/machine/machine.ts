@@ -10,7 +10,7 @@ import type { NodeConfig } from '../../../server/config/node-config.js';
 import type { NodeEvent, NodeEventKind, ServerEnv } from '../../../server/events.js';
 import type { RestoredStore } from '../../../server/backup/restore.js';
 import type { StreamTopics } from '../../../server/front/streams.js';
-import { ClusterView } from '../../../server/life/cluster-view.js';
+import { ClusterView } from '../../../server/cluster/cluster-view.js';
 import { ServerNode } from '../../../server/node.js';
 import { EventLog } from '../../../server/operate/event-log.js';
 import type { Member } from '../../../wire/clients/answers.js';

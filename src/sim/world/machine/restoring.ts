@@ -6,7 +6,7 @@ import type { Disk } from '../../../base/env.js';
 import type { Software } from '../../../kv/format-level.js';
 import type { Stores } from '../../../kv/store.js';
 import { restoreStore, type RestoredStore } from '../../../server/backup/restore.js';
-import { readFormationRecord, writeFormationRecord } from '../../../server/life/formation-record.js';
+import { readFormationRecord, writeFormationRecord } from '../../../server/cluster/formation-record.js';
 import { ClusterSecret } from '../../../server/peers/secret.js';
 import { firstCurrent } from '../../../storage/folder/current.js';
 import { openDataFolder } from '../../../storage/folder/data-folder.js';

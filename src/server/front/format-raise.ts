@@ -8,9 +8,9 @@ import type { LogIndex, Term } from '../../raft/types.js';
 import type { RaiseFormatRequest } from '../../wire/clients/requests.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
-import { errorAnswer, type Caller } from '../front/caller.js';
-import type { ClusterClock } from './cluster-clock.js';
-import type { ReplicaContext } from './context.js';
+import { errorAnswer, type Caller } from './caller.js';
+import type { ClusterClock } from '../replica/cluster-clock.js';
+import type { ReplicaContext } from '../replica/context.js';
 
 export interface FormatRaiseContext extends Pick<ReplicaContext, 'nodeId' | 'software' | 'formatLevel'> {
   readonly env: Pick<ReplicaContext['env'], 'report'>;
@@ -137,15 +137,4 @@ export class FormatRaise {
     }
     return { index: result.firstIndex, term: result.term };
   }
-}
-
-/**
- * The format level of a member's state, as far as it knows it. A store that is damaged, or has not applied
- * the formation yet, is of no lower level than that.
- */
-export function levelOfState(
-  { formatLevel }: Pick<ReplicaContext['formation'], 'formatLevel'>,
-  stateMachine: Pick<ReplicaContext['stateMachine'], 'formatLevel'> | undefined,
-): number {
-  return Math.max(formatLevel, stateMachine?.formatLevel ?? 0);
 }

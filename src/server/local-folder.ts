@@ -1,15 +1,15 @@
 // What commands do with the data folder of a node on the same machine, by its path. The node may be running:
 // nothing is written.
 
-import { KvorumError } from '../../base/errors.js';
-import { refuseLegacyDirectory } from '../../legacy/directory.js';
-import { NodeDisk } from '../../storage/disk/node-disk.js';
-import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
-import { checkNoMember } from '../backup/restore-node.js';
-import { readFormationRecord } from '../life/formation-record.js';
-import { readOwnFolder, type OwnFolder } from '../life/own-folder.js';
-import { systemClock, systemEntropy } from '../platform.js';
-import { makeToken, tokenLife } from './token.js';
+import { KvorumError } from '../base/errors.js';
+import { refuseLegacyDirectory } from '../legacy/directory.js';
+import { NodeDisk } from '../storage/disk/node-disk.js';
+import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
+import { checkNoMember } from './backup/restore-node.js';
+import { readFormationRecord } from './cluster/formation-record.js';
+import { readOwnFolder, type OwnFolder } from './life/own-folder.js';
+import { systemClock, systemEntropy } from './platform.js';
+import { makeToken, tokenLife } from './members/token.js';
 
 /** As `readOwnFolder`. */
 export function ownFolderAt(dataDirectory: string): OwnFolder | undefined {

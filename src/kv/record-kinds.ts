@@ -2,12 +2,12 @@
 // record goes over it, so that a new kind is not forgotten; a record of none of them does not belong in a
 // store.
 
-import type { ByteString } from '../../base/bytes.js';
-import { configurationRecord, type AppliedConfiguration } from '../tables/configuration.js';
-import { leaseRecord, type LeaseRecord } from '../tables/leases.js';
-import { momentRecord, type Moment } from '../tables/moments.js';
-import { sessionRecord, type Session } from '../tables/sessions.js';
-import { isOfKind, type RecordKind } from './record-kind.js';
+import type { ByteString } from '../base/bytes.js';
+import { configurationRecord, type AppliedConfiguration } from './tables/configuration.js';
+import { leaseRecord, type LeaseRecord } from './tables/leases.js';
+import { momentRecord, type Moment } from './tables/moments.js';
+import { sessionRecord, type Session } from './tables/sessions.js';
+import { isOfKind, type RecordKind } from './records/record-kind.js';
 import {
   appliedKey,
   corrupt,
@@ -33,9 +33,9 @@ import {
   type RemovalRecord,
   type StagingRecord,
   type Version,
-} from './schema.js';
-import { decodeSuperseded, encodeSuperseded, type SupersededRecord } from './superseded.js';
-import { decodeVersion, encodeVersion } from './version-record.js';
+} from './records/schema.js';
+import { decodeSuperseded, encodeSuperseded, type SupersededRecord } from './records/superseded.js';
+import { decodeVersion, encodeVersion } from './records/version-record.js';
 
 /** What each kind tells when it is decoded. */
 interface Contents {

@@ -7,7 +7,7 @@ import type { Software } from '../../kv/format-level.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { ownVersions } from '../../wire/versions.js';
-import { formatLevelOf, formationOf, storeOf, type Standing } from '../life/standing.js';
+import { formatLevelOf, formationOf, storeOf, type Standing } from './standing.js';
 
 /** Stands for the state of a node that has none yet. */
 const noHash = '0'.repeat(fieldLimits.hashDigits);

@@ -25,7 +25,7 @@ import {
   type Version,
 } from '../records/schema.js';
 import { decodeVersion, firstBack } from '../records/version-record.js';
-import { recordKinds } from '../records/kinds.js';
+import { recordKinds } from '../record-kinds.js';
 import type { StoreView } from '../store.js';
 
 /** Bytes of newer versions that are read in one event-loop tick, plus the rest of one key's chain. */
