@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs';
 const realMs = performance.now.bind(performance);
 let shiftMs = 0;
 
-performance.now = () => realMs() + shiftMs;
-setInterval(() => {
+performance.now = () => {
   // The file is empty while the test writes it.
   shiftMs = Math.max(shiftMs, Number(readFileSync(process.env.CLOCK_SHIFT_FILE, 'utf8')));
-}, 20).unref();
+  return realMs() + shiftMs;
+};
