@@ -112,7 +112,8 @@ describe('a view', () => {
     for (let at = 0; at < leased.length; at += 100) world.bench.runAll(leased.slice(at, at + 100));
     world.apply();
     const view = world.writer.openView(tablePrefixes(tableKinds));
-    // The batch in progress becomes visible, and the next group is due before the view is captured.
+    // The batch in progress is written and completes. The next group is due while the view is being captured.
+    world.bench.store.step();
     world.bench.store.step();
     const expected = [...world.bench.store.records].sort(([a], [b]) => (a < b ? -1 : 1));
     world.apply(del('k1'), del('k999'));
