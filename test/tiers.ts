@@ -4,8 +4,60 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { sep } from 'node:path';
 
-/** Files outside test/e2e that take too much CPU time for the quick tier, or that need the build. */
-export const slowFiles: readonly string[] = ['test/mutants/hunt.test.ts', 'test/server/tls-cluster.test.ts'];
+/** Files outside test/e2e that take more than about 2 s of CPU time, or that need the build. */
+export const slowFiles: readonly string[] = [
+  'test/chaos/report.test.ts',
+  'test/cli/cert.test.ts',
+  'test/cli/mirror.test.ts',
+  'test/cli/sim.test.ts',
+  'test/client/backups.test.ts',
+  'test/client/history.test.ts',
+  'test/client/leases.test.ts',
+  'test/client/lock-endings.test.ts',
+  'test/client/lock-waiters.test.ts',
+  'test/client/locks.test.ts',
+  'test/client/paused-holders.test.ts',
+  'test/client/queue-workers.test.ts',
+  'test/client/queues.test.ts',
+  'test/client/ttl-keys.test.ts',
+  'test/client/update.test.ts',
+  'test/client/watch.test.ts',
+  'test/exhaustiveness.test.ts',
+  'test/mutants/hunt.test.ts',
+  'test/server/damage.test.ts',
+  'test/server/heavy-reads.test.ts',
+  'test/server/hostile-frames.test.ts',
+  'test/server/pair.test.ts',
+  'test/server/streams-network.test.ts',
+  'test/server/tls-cluster.test.ts',
+  'test/server/watch-hub.test.ts',
+  'test/sim/corrupted-histories.test.ts',
+  'test/sim/crash-points.test.ts',
+  'test/sim/damage.test.ts',
+  'test/sim/determinism.test.ts',
+  'test/sim/exactly-once.test.ts',
+  'test/sim/forming.test.ts',
+  'test/sim/healed-phase.test.ts',
+  'test/sim/joined-keys.test.ts',
+  'test/sim/linearizability.test.ts',
+  'test/sim/members.test.ts',
+  'test/sim/membership-bugs.test.ts',
+  'test/sim/plan-file.test.ts',
+  'test/sim/plan.test.ts',
+  'test/sim/regressions.test.ts',
+  'test/sim/restored.test.ts',
+  'test/sim/test-cluster.test.ts',
+  'test/sim/thieves.test.ts',
+  'test/sim/transact-random.test.ts',
+  'test/sim/transfers.test.ts',
+  'test/sim/watches.test.ts',
+  'test/storage/wal-base.test.ts',
+  'test/storage/wal-crash.test.ts',
+  'test/storage/wal-damage.test.ts',
+  'test/transport/http.test.ts',
+  'test/transport/random-bytes.test.ts',
+  'test/transport/tls.test.ts',
+];
 
 const root = new URL('..', import.meta.url);
 

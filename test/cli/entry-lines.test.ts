@@ -10,6 +10,7 @@ import { linesOf } from '../../src/cli/backups/text-lines.js';
 import { jsonOf } from '../../src/cli/terminal/escapes.js';
 import { bytesToJson } from '../../src/cli/terminal/output.js';
 import type { KvorumClient } from '../../src/client/index.js';
+import { iterations } from '../iterations.js';
 
 const bytesOf = fc.oneof(
   fc.uint8Array({ minLength: 1, maxLength: 40 }),
@@ -27,7 +28,7 @@ test('every key and value comes back byte by byte, on one line', () => {
       modRevision,
     ]);
   });
-  fc.assert(property, { numRuns: 500 });
+  fc.assert(property, { numRuns: iterations(500) });
 });
 
 test.each([

@@ -5,6 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
+import { iterations } from '../iterations.js';
 import type { Call } from './harness.js';
 import { getRequest, Harness, putRequest } from './harness.js';
 
@@ -133,7 +134,7 @@ function check(seed: number): void {
 }
 
 test('whatever happens between client and cluster, no write is doubled, lost or misjudged', () => {
-  fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), check), { numRuns: 150 });
+  fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), check), { numRuns: iterations(150) });
 });
 
 test('the runs meet every kind of end', () => {

@@ -5,6 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
+import { iterations } from '../iterations.js';
 import type { FakeCluster } from './fake-cluster.js';
 import { Harness } from './harness.js';
 
@@ -21,7 +22,7 @@ test('a leader that is there is found in time, whatever was before', () => {
     }),
     // The first write of a session had been given up on the silent connection when the others went there; two
     // nodes were silent, one after the other.
-    { numRuns: 400, examples: [[161_178_753], [866_217_165]] },
+    { numRuns: iterations(400), examples: [[161_178_753], [866_217_165]] },
   );
 });
 

@@ -7,6 +7,7 @@ import { kvLimits, type Command } from '../../src/kv/commands.js';
 import { Hash64 } from '../../src/base/hash.js';
 import { sessionKey } from '../../src/kv/records/schema.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
+import { iterations } from '../iterations.js';
 import {
   Bench,
   closeSession,
@@ -121,7 +122,7 @@ describe('sequences', () => {
         for (const { key, version } of bench.range().records) expect([key, version]).toEqual([key, 1]);
         expect(bench.machine.revision).toBe(new Set([1, ...retries.map((retry) => retry.sequence)]).size);
       }),
-      { numRuns: 40 },
+      { numRuns: iterations(40) },
     );
   });
 });
@@ -163,7 +164,7 @@ describe('opening', () => {
         }
         expect(bench.machine.get('a')?.version).toBe(1);
       }),
-      { numRuns: 200 },
+      { numRuns: iterations(200) },
     );
   });
 

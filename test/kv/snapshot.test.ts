@@ -27,6 +27,7 @@ import type { EntryToApply } from '../../src/kv/state-machine.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import { encodeVersion } from '../../src/kv/records/version-record.js';
+import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
 import { Bench, bytes, command, del, deleteRange, put, sessionId } from './helpers.js';
 import {
@@ -110,7 +111,7 @@ describe('a snapshot', () => {
         expect(dump(source)).toEqual(dump(storeOf(entries, () => true)));
       },
     );
-    fc.assert(property, { numRuns: 250 });
+    fc.assert(property, { numRuns: iterations(250) });
   });
 
   const versions = [put('a', '1'), put('a', '2'), put('a', '3')];
@@ -182,7 +183,7 @@ describe('a snapshot', () => {
         writeTo(staging, writer.takeEnd([appliedOf(newest)]).operations);
         expect(dump(staging)).toEqual(dump(newest));
       }),
-      { numRuns: 80 },
+      { numRuns: iterations(80) },
     );
   });
 

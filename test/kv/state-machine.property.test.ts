@@ -10,6 +10,7 @@ import type { EntryToApply } from '../../src/kv/state-machine.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import { placeOf, subMax } from '../../src/kv/records/schema.js';
 import { ContentHash, hashRecord, hashHex } from '../../src/kv/state-hash.js';
+import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
 import { actionOf, commandOf, keys, type Action } from './actions.js';
 import { openMachine } from './helpers.js';
@@ -448,7 +449,7 @@ describe('state machine against its twin', () => {
         lazy.write();
         expect(storeContents(eager.store)).toEqual(storeContents(lazy.store));
       }),
-      { numRuns: 150 },
+      { numRuns: iterations(150) },
     );
   });
 });

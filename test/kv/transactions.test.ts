@@ -15,6 +15,7 @@ import {
 } from '../../src/kv/commands.js';
 import { keyWrittenTwice } from '../../src/kv/operations/transactions/written-once.js';
 import { readOutcome, readTransaction, type Reading } from '../../src/kv/reading/transactions.js';
+import { iterations } from '../iterations.js';
 import { Bench, bytes, command, del, deleteRange, put, text } from './helpers.js';
 import { runTransaction, transactionOf } from './twin-transactions.js';
 
@@ -286,7 +287,7 @@ describe('steps of random transactions', () => {
           expect(plain(results)).toEqual(plain(resultsOf(bench, reads, outcome)));
         }
       }),
-      { numRuns: 200 },
+      { numRuns: iterations(200) },
     );
   });
 });
@@ -368,7 +369,7 @@ describe('a key written twice', () => {
     const steps = fc.array(fc.oneof({ arbitrary: write, weight: 3 }, nested), { maxLength: 6 });
     const isFound = (success: TransactionStep[]): boolean =>
       (keyWrittenTwice(txn([], success)) !== undefined) === waysOf(success).some(hasClash);
-    fc.assert(fc.property(steps, isFound), { numRuns: 3_000 });
+    fc.assert(fc.property(steps, isFound), { numRuns: iterations(3_000) });
   });
 
   it('is looked for among keys and prefixes without comparing each with each', () => {

@@ -5,10 +5,12 @@
 import { expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import type { Configuration, NodeId } from '../../src/raft/types.js';
+import { isQuickTier, iterations } from '../iterations.js';
 import { VirtualCluster } from './virtual-cluster.js';
 
 const firstSeed = Number(process.env['KVORUM_SEED'] ?? 1);
-const seeds = process.env['KVORUM_SEED'] === undefined ? Number(process.env['KVORUM_SEEDS'] ?? 250) : 1;
+const seeds =
+  process.env['KVORUM_SEED'] === undefined ? Number(process.env['KVORUM_SEEDS'] ?? iterations(250)) : 1;
 const stepsPerSeed = 3_000;
 
 const coverage = { changes: 0, completed: 0, removedLeaders: 0, undone: 0 };
@@ -145,7 +147,7 @@ it('members come and go under faults, and no promise is broken', () => {
   }
 });
 
-it.runIf(seeds > 1)('and the situations that matter are met', () => {
+it.runIf(seeds > 1 && !isQuickTier)('and the situations that matter are met', () => {
   for (const [situation, times] of Object.entries(coverage)) {
     expect(times, `${situation} in ${seeds} runs`).toBeGreaterThan(seeds / 10);
   }

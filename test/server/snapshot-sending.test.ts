@@ -10,6 +10,7 @@ import { hashRecord } from '../../src/kv/state-hash.js';
 import { decodeVersion, encodeVersion } from '../../src/kv/records/version-record.js';
 import type { SnapshotChunk, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { hashChunk } from '../../src/wire/snapshots/codec.js';
+import { iterations } from '../iterations.js';
 import { dump, World, type Machine } from './snapshot-world.js';
 
 const runLimitMs = 60_000;
@@ -228,7 +229,7 @@ test('whatever happens in between, the end is the state of a replica', () => {
       keepSending(world, () => leader, target);
       expectStaged(world, target);
     }),
-    { numRuns: 150 },
+    { numRuns: iterations(150) },
   );
 });
 

@@ -6,9 +6,10 @@ import { describe, expect, it } from 'vitest';
 import { frequent, missedMarks } from '../../src/sim/run/marks.js';
 import { planOf } from '../../src/sim/plan/draw.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
+import { isQuickTier, iterations } from '../iterations.js';
 import { rangesOf, runSeeds, type SeedsResult } from './seeds.js';
 
-const seeds = 60;
+const seeds = iterations(60, 4);
 
 describe('simulated clusters', () => {
   const results: SeedsResult[] = [];
@@ -19,7 +20,7 @@ describe('simulated clusters', () => {
     expect(result.failures).toEqual([]);
   });
 
-  it('meet what is rare in all of them', () => {
+  it.skipIf(isQuickTier)('meet what is rare in all of them', () => {
     expect(results).toHaveLength(rangesOf(1, seeds).length);
     const sum = (field: 'coverage' | 'seedsWith', mark: string): number =>
       results.reduce((total, result) => total + (result[field][mark] ?? 0), 0);
@@ -32,7 +33,7 @@ describe('simulated clusters', () => {
   });
 
   it('are the same down to the last event for the same seed', () => {
-    for (const seed of [3, 7, 10]) {
+    for (const seed of [3, 7, 10].slice(0, iterations(3, 1))) {
       const options = { safetyMs: 8_000, healMs: 15_000 };
       const first = runSimulation(planOf(seed, options));
       const second = runSimulation(planOf(seed, options), { trace: 'full' });

@@ -16,6 +16,7 @@ import { encodeMessage } from '../../src/wire/messages.js';
 import { peerFrames } from '../../src/wire/peers/frames.js';
 import { raftFrames } from '../../src/wire/peers/raft-frames.js';
 import type { WireValue } from '../../src/wire/values.js';
+import { iterations } from '../iterations.js';
 import {
   clientFrameOf,
   errorOf,
@@ -65,7 +66,7 @@ describe('a declared frame', () => {
         expect(given.kind).toBe(declared.kind);
         expect(plain(declared.decode(sent(positions)))).toEqual(plain(given));
       }),
-      { numRuns: 60 },
+      { numRuns: iterations(60) },
     );
   });
 
@@ -120,7 +121,7 @@ describe('a declared frame', () => {
           expect(errorOf(() => declared.decode(sent([...positions, odd])))?.code).toBe('PROTOCOL');
         }
       }),
-      { numRuns: 20 },
+      { numRuns: iterations(20) },
     );
   });
 
@@ -154,7 +155,7 @@ describe('by hand', () => {
           plain(byDeclaration.decode(unpackArray(bytes))),
         );
       }),
-      { numRuns: 200 },
+      { numRuns: iterations(200) },
     );
   });
 
@@ -175,7 +176,7 @@ describe('by hand', () => {
           );
         }
       }),
-      { numRuns: 300 },
+      { numRuns: iterations(300) },
     );
   });
 
@@ -199,7 +200,7 @@ describe('by hand', () => {
         );
         expect(hand?.message).toBe(declaration?.message);
       }),
-      { numRuns: 300 },
+      { numRuns: iterations(300) },
     );
   });
 });

@@ -9,6 +9,7 @@ import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { commandBytesMax, entryHeaderBytes } from '../../src/wire/limits.js';
+import { iterations } from '../iterations.js';
 import { command, errorOf, runs } from './arbitraries.js';
 
 const times = { clusterTimeMs: 1_000, wallTimeMs: 1_700_000_000_000 };
@@ -104,7 +105,7 @@ describe('an entry', () => {
         const inTheEnd = errorOf(() => decodeEntryPayload(payload, thisSoftware));
         if (refusal(payload) === undefined) expect(inTheEnd).toBeUndefined();
       }),
-      { ...runs, numRuns: 2_000 },
+      { ...runs, numRuns: iterations(2_000) },
     );
   });
 

@@ -24,6 +24,7 @@ import {
   encodeServerMessages,
 } from '../../src/wire/clients/answer-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
+import { iterations } from '../iterations.js';
 import {
   clientCommand,
   clientFrame,
@@ -125,7 +126,7 @@ describe('round trips', () => {
           if (!alone) expect(message.length).toBeLessThanOrEqual(messageBytesTarget);
         }
       }),
-      { numRuns: 40 },
+      { numRuns: iterations(40) },
     );
   });
 });
@@ -164,7 +165,7 @@ describe('a command that is written into its message', () => {
         const message = encodeOutgoingFrames(pairs.map(([outgoing]) => outgoing));
         expect(Buffer.compare(message, encodeClientFrames(pairs.map(([, encoded]) => encoded)))).toBe(0);
       }),
-      { numRuns: 100 },
+      { numRuns: iterations(100) },
     );
   });
 

@@ -12,6 +12,7 @@ import { wireLimits } from '../../src/wire/limits.js';
 import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/answer-codec.js';
 import { processorMs } from '../waiting.js';
 import { agreedProtocol, ownVersions, type ProtocolRange } from '../../src/wire/versions.js';
+import { iterations } from '../iterations.js';
 import { clientFrame, errorOf, oddValues, peerFrame, plain, serverFrame } from './arbitraries.js';
 
 interface Protocol {
@@ -66,7 +67,7 @@ describe.each(protocols)('$name frames', (protocol) => {
           expect(errorOf(() => protocol.decode(message.subarray(0, length)))?.code).toBe('PROTOCOL');
         }
       }),
-      { numRuns: 60 },
+      { numRuns: iterations(60) },
     );
   });
 
@@ -81,7 +82,7 @@ describe.each(protocols)('$name frames', (protocol) => {
         for (const [at, byte] of list) changed[at % Math.min(changed.length, 300)] = byte;
         checkHarmless(protocol, changed);
       }),
-      { numRuns: 1_500 },
+      { numRuns: iterations(1_500) },
     );
   });
 
@@ -106,7 +107,7 @@ describe.each(protocols)('$name frames', (protocol) => {
           }
         },
       ),
-      { numRuns: 1_500 },
+      { numRuns: iterations(1_500) },
     );
   });
 
@@ -123,7 +124,7 @@ describe.each(protocols)('$name frames', (protocol) => {
         );
         checkHarmless(protocol, packValue(frames));
       }),
-      { numRuns: 800 },
+      { numRuns: iterations(800) },
     );
   });
 
@@ -141,7 +142,7 @@ describe.each(protocols)('$name frames', (protocol) => {
         if (refused < 0) expect(error).toBeUndefined();
         else expect(error?.message).toMatch(new RegExp(`frame ${refused}: .* must have .*\\d+ positions`));
       }),
-      { numRuns: 200 },
+      { numRuns: iterations(200) },
     );
     for (const number of [0, 99, 2 ** 40, null, 'x', [1]] as WireValue[]) {
       const error = errorOf(() => protocol.decode(packValue([[number, 1, 2, 3]])));
@@ -159,7 +160,7 @@ describe.each(protocols)('$name frames', (protocol) => {
   it('random bytes are refused', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), (bytes) => checkHarmless(protocol, bytes)),
-      { numRuns: 1_000 },
+      { numRuns: iterations(1_000) },
     );
   });
 
