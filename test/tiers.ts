@@ -6,6 +6,7 @@ import { sep } from 'node:path';
 
 /** Files outside test/e2e that take more than about 2 s of CPU time, or that need the build. */
 export const slowFiles: readonly string[] = [
+  'test/bench/compare.test.ts',
   'test/chaos/report.test.ts',
   'test/cli/cert.test.ts',
   'test/cli/mirror.test.ts',
@@ -47,6 +48,7 @@ export const slowFiles: readonly string[] = [
   'test/sim/regressions.test.ts',
   'test/sim/restored.test.ts',
   'test/sim/test-cluster.test.ts',
+  'test/sim/test-cluster-random.test.ts',
   'test/sim/thieves.test.ts',
   'test/sim/transact-random.test.ts',
   'test/sim/transfers.test.ts',
