@@ -19,6 +19,8 @@ const storedKeys = (kv: Kvorum): Promise<number> => kv.count();
 describe('a function that does not await its work', () => {
   const expectNoCommit = (credit: (scope: TransactionScope) => unknown): Promise<void> =>
     withCluster(async (kv, cluster) => {
+      // In an empty store a second read needs no request, and would not stay pending.
+      const { revision } = await kv.put('a', '100');
       const error = await errorOf(
         kv.transact(async (scope) => {
           await add(scope, 'a', -30);
@@ -28,7 +30,7 @@ describe('a function that does not await its work', () => {
       expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'none' });
       expect(error.message).toContain('await every call');
       await cluster.advance(1_000);
-      expect(await storedKeys(kv)).toBe(0);
+      expect((await kv.getWithRevision('a')).revision).toBe(revision);
     });
 
   test('commits nothing while a read is pending', async () => {
@@ -112,9 +114,12 @@ describe('the end of the call', () => {
       const kv = cluster.client({ name: 'deaf' });
       await kv.put('warm', '');
       for (const node of nodes) cluster.cut(node, 'deaf');
-      const error = await errorOf(kv.transact((scope) => scope.put('a', '1'), { timeoutMs: 500 }));
-      expect(error.outcome).toBe('unknown');
-      expect((await other.get('a'))?.text()).toBe('1');
+      const stop = new AbortController();
+      const late = errorOf(kv.transact((scope) => scope.put('a', '1'), { timeoutMs: 500 }));
+      const aborted = errorOf(kv.transact((scope) => scope.put('b', '1'), { signal: stop.signal }));
+      await cluster.waitFor(async () => (await other.count()) === 3);
+      stop.abort();
+      expect([(await late).outcome, (await aborted).outcome]).toEqual(['unknown', 'unknown']);
     }));
 });
 
