@@ -6,7 +6,7 @@ import { posix } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { checkLogTexts } from './tidy/log-texts.js';
-import { checkCircles, checkPaths, type Page } from './tidy/rooms.js';
+import { checkCircles, checkDirectoryCycles, checkPaths, type Page } from './tidy/rooms.js';
 import {
   importsOf,
   parse,
@@ -296,6 +296,11 @@ describe('the repository', () => {
     expect(checkCircles(sources)).toEqual([]);
   });
 
+  test('has no import cycle between directories, except within the simulator', () => {
+    // The import table covers what the simulator imports from other directories.
+    expect(checkDirectoryCycles(sources.filter(({ path }) => folderOf(path) !== 'sim'))).toEqual([]);
+  });
+
   test('goes by events and not by the words of a log', () => {
     expect(checkLogTexts(sources)).toEqual([]);
   });
@@ -389,6 +394,21 @@ describe('the rules find what they forbid', () => {
     const circle = 'src/raft/a.ts -> src/raft/b.ts -> src/base/c.ts -> src/raft/a.ts';
     expect(checkCircles(files)).toEqual([`circle of imports: ${circle}`]);
     expect(checkCircles(files.slice(1))).toEqual([]);
+  });
+
+  test('an import cycle between directories whose files form none', () => {
+    const files = [
+      parse('src/server/a/one.ts', "import { b } from '../b/deep/one.js';"),
+      parse('src/server/b/two.ts', "import type { C } from '../c/one.js';"),
+      parse('src/server/c/two.ts', "const a = import('../a/two.js');"),
+      parse('src/server/node.ts', "import { b } from './b/two.js';"),
+      parse('src/server/c/three.ts', "import { node } from '../node.js'; import { c } from './two.js';"),
+    ];
+    expect(checkCircles(files)).toEqual([]);
+    expect(checkDirectoryCycles(files)).toEqual([
+      'cycle of directories: src/server/a -> src/server/b -> src/server/c -> src/server/a (src/server/a/one.ts imports src/server/b/deep/one.ts; src/server/b/two.ts imports src/server/c/one.ts; src/server/c/two.ts imports src/server/a/two.ts)',
+    ]);
+    expect(checkDirectoryCycles(files.slice(1))).toEqual([]);
   });
 
   test('paths that do not exist', () => {

@@ -18,10 +18,10 @@ import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { EventCounts } from './operate/event-counts.js';
 import type { ServerEnv } from './events.js';
-import type { Caller } from './front/caller.js';
-import { Clients, type RequestFrame } from './front/clients.js';
-import { Streams, type StreamTopics } from './front/streams.js';
-import { streamTopics } from './front/topics.js';
+import { Clients } from './front/clients.js';
+import { Dispatcher } from './front/dispatcher.js';
+import { LocalCallers } from './front/local-callers.js';
+import type { StreamTopics } from './front/streams.js';
 import { containDisk, containNetwork, containStores, containTimers } from './containment.js';
 import type { ClusterView } from './cluster/cluster-view.js';
 import { removedError } from './cluster/identity.js';
@@ -33,6 +33,7 @@ import { Dialing } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
 import type { Verdict } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
+import { Services } from './services.js';
 import { figuresOf, type SnapshotFigures } from './snapshots/figures.js';
 
 export interface NodeOptions {
@@ -92,9 +93,12 @@ export class ServerNode {
   private readonly env: ServerEnv;
   private readonly peers: Peers;
   private readonly dialing: Dialing;
-  private readonly streams: Streams;
+  private readonly dispatcher: Dispatcher;
   private readonly clients: Clients;
+  private readonly localCallers: LocalCallers;
   private readonly life: Life;
+  /** The services of the current replica. */
+  private services: Services | undefined;
   private phase: Phase = 'started';
   private isFlushScheduled = false;
   private readonly afterStop: (() => void)[] = [];
@@ -115,34 +119,21 @@ export class ServerNode {
     };
     const { network, report, timers } = this.env;
     const wake = (): void => this.wake();
-    this.streams = new Streams({
-      topics: {
-        ...options.topics,
-        ...streamTopics({
-          watches: () => this.replica?.watches,
-          backups: () => this.replica?.backups,
-          clusterName: options.clusterName,
-        }),
-      },
+    this.dispatcher = new Dispatcher({
+      topics: options.topics ?? {},
+      services: () => this.services,
       clock: env.clock,
       report,
       streamsMax: config.limits.streamsMax,
       sliceMs: config.sliceMs,
       wake,
     });
-    this.clients = new Clients({
-      network,
-      report,
-      timers,
-      limits: {
-        requestsMax: config.limits.connectionRequestsMax,
-        streamsMax: config.limits.connectionStreamsMax,
-      },
-      streams: this.streams,
-      hello: () => this.serverHello(),
-      request: (caller, frame) => this.replica?.request(caller, frame),
-      drained: () => this.replica?.reads.drained(),
-      wake,
+    this.clients = this.createClients(wake);
+    this.localCallers = new LocalCallers({
+      dispatcher: this.dispatcher,
+      isServing: () => this.phase !== 'stopped' && this.replica?.isHalted === false,
+      drained: () => this.services?.api.reads.drained(),
+      contain,
     });
     this.peers = this.createPeers(wake);
     this.dialing = new Dialing(network, timers, view, this.peers);
@@ -157,8 +148,14 @@ export class ServerNode {
       version: options.version,
       pid: options.pid,
       trouble: options.trouble ?? ((): string => ''),
-      clients: this.clients,
+      clients: {
+        notifyLeader: (notice) => this.clients.notifyLeader(notice),
+        greetAgain: () => this.clients.greetAgain(),
+        closeAll: (reason) => this.closeCallers(reason),
+      },
       peers: this.peers,
+      createServices: (replica) => (this.services = new Services(replica, options.clusterName)),
+      expectMember: (node) => this.services?.members.expect(node),
       fail: (error) => this.fail(error),
       wake,
       membersChanged: () => this.membersChanged(),
@@ -206,21 +203,21 @@ export class ServerNode {
   /** Figures for metrics: what waits, and where connections are. */
   get gauges(): NodeGauges {
     const none = { writes: 0, writeBytes: 0, reads: 0 };
-    const { writes, writeBytes, reads } = this.replica?.pendingRequests ?? none;
+    const { writes, writeBytes, reads } = this.services?.pendingRequests ?? none;
     const { dialed, accepted, waitingBytes: peerBytes } = this.peers.figures;
     return {
       connections: { client: this.clients.count, peerDialed: dialed, peerAccepted: accepted },
       pendingWrites: writes,
       pendingReads: reads,
       leaseReads: this.leaseReads,
-      watches: this.replica?.watches.figures ?? { live: 0, behind: 0 },
+      watches: this.services?.watches.figures ?? { live: 0, behind: 0 },
       queuedBytes: { proposals: writeBytes, answers: this.clients.waitingBytes, peers: peerBytes },
     };
   }
 
   /** `undefined` until the node is a running member. */
   get health(): NodeHealth | undefined {
-    return this.replica?.health;
+    return this.services?.health;
   }
 
   get memoryFigures(): MemoryFigures {
@@ -235,7 +232,7 @@ export class ServerNode {
 
   /** Reads that this member has answered by its lease so far. */
   get leaseReads(): number {
-    return this.replica?.reads.leaseReads ?? 0;
+    return this.services?.api.reads.leaseReads ?? 0;
   }
 
   /** How long the syncs of the log took since it was opened; `undefined` while there is none. */
@@ -257,14 +254,14 @@ export class ServerNode {
     return this.life.running?.replica;
   }
 
-  /** A request from within this process. Not answered while the node is no running member. */
-  request(caller: Caller, frame: RequestFrame): void {
-    this.contain(() => this.replica?.request(caller, frame));
+  /** Requests and streams from within this process. They end with `UNAVAILABLE` while no replica runs. */
+  get local(): Omit<LocalCallers, 'closeAll'> {
+    return this.localCallers;
   }
 
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
   abort(error: Error): void {
-    this.contain(() => this.streams.flush());
+    this.contain(() => this.dispatcher.streams.flush());
     this.fail(error);
   }
 
@@ -308,11 +305,16 @@ export class ServerNode {
 
   private closeAll(): void {
     this.flush();
-    this.clients.closeAll('the node is stopping');
+    this.closeCallers('the node is stopping');
     const close = (): void => this.life.close((error) => this.end(error));
     const { running } = this.life;
     if (running === undefined) close();
     else running.installer.receiver.close(close);
+  }
+
+  private closeCallers(reason: string): void {
+    this.clients.closeAll(reason);
+    this.localCallers.closeAll(reason);
   }
 
   private membersChanged(): void {
@@ -367,6 +369,24 @@ export class ServerNode {
     return isForming
       ? 'this node is not part of a formed cluster yet: it waits for the other members'
       : 'this node is starting: it reads its data, and serves when it has';
+  }
+
+  private createClients(wake: () => void): Clients {
+    const { network, report, timers } = this.env;
+    const { limits } = this.options.config;
+    const { dispatcher } = this;
+    return new Clients({
+      network,
+      report,
+      timers,
+      limits: { requestsMax: limits.connectionRequestsMax, streamsMax: limits.connectionStreamsMax },
+      hello: () => this.serverHello(),
+      request: (caller, frame) => dispatcher.request(caller, frame),
+      openStream: (caller, frame) => dispatcher.openStream(caller, frame),
+      streams: dispatcher.streams,
+      drained: () => this.services?.api.reads.drained(),
+      wake,
+    });
   }
 
   private createPeers(wake: () => void): Peers {
@@ -438,11 +458,11 @@ export class ServerNode {
   }
 
   private flush(): void {
-    this.replica?.flush();
+    if (this.replica?.isHalted === false) this.services?.api.flush();
     this.peers.flush();
     this.clients.flush();
     // Answers leave before frames of streams, which take only the room that is left.
-    this.streams.flush();
+    this.dispatcher.streams.flush();
   }
 
   private contain(run: () => void): void {
@@ -461,13 +481,15 @@ export class ServerNode {
     this.env.report({ kind: 'nodeFailed', code, message, stack, isOutOfSpace: isNoSpace(error) });
     this.life.noteDamage(error);
     this.replica?.halt();
-    this.clients.closeAll('the node stopped after an error');
+    this.closeCallers('the node stopped after an error');
     this.end(error);
   }
 
   private end(error: Error | undefined): void {
     if (this.phase === 'stopped') return;
     this.phase = 'stopped';
+    // Local requests are accepted until the replica halts, which may be after the clients were closed.
+    this.localCallers.closeAll('the node has stopped');
     this.dialing.end();
     this.peers.reconnectAll('the node has stopped');
     this.options.onStopped(error);

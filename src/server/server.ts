@@ -112,6 +112,8 @@ export interface RunningServer {
   reload(read: () => ClusterOptions): void;
 }
 
+const systemEnv = { clock: systemClock, timers: systemTimers, entropy: systemEntropy };
+
 /** When it is said that the end of a node waits for its disk. */
 const slowDiskMs = 5_000;
 
@@ -188,14 +190,7 @@ async function startInFolder(
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
   const scrubber = nodeScrubber(() => node, dataDirectory, config, report);
   const node: ServerNode = new ServerNode({
-    env: {
-      clock: systemClock,
-      timers: systemTimers,
-      entropy: systemEntropy,
-      disk: wrappedDisk(folder.disk, options),
-      network,
-      report: log.report,
-    },
+    env: { ...systemEnv, disk: wrappedDisk(folder.disk, options), network, report: log.report },
     events,
     clusterName: options.cluster.name,
     certifiedCluster: options.cluster.tls?.cluster,

@@ -98,7 +98,7 @@ export const serviceMutants: readonly Mutant[] = [
         replace: 'answer(write, results[position]);',
       },
       {
-        file: 'server/replica/replica.ts',
+        file: 'server/front/request-service.ts',
         find: 'this.proposals.dropAll((write, sent) => this.requests.answerLostLeadership(write, sent));',
         replace: '',
       },

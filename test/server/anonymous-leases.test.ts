@@ -86,10 +86,12 @@ function bench(folder: string, areLetIn: boolean, facts: { level?: number; role?
     node: {
       raft: { leaderId: 'n1', role, currentTerm: 3 },
       stateMachine: { ...stateMachine, leasesAfter: (id: number, limit: number) => table.after(id, limit) },
-      request: (_caller: unknown, { command }: { command: Uint8Array }) => {
-        const { operation } = decodeClientCommand(command);
-        asked.push(operation.kind);
-        if (operation.kind === 'revokeLease') table.remove(operation.leaseId);
+      local: {
+        request: (_caller: unknown, { command }: { command: Uint8Array }) => {
+          const { operation } = decodeClientCommand(command);
+          asked.push(operation.kind);
+          if (operation.kind === 'revokeLease') table.remove(operation.leaseId);
+        },
       },
     },
     areLetIn,

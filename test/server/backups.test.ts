@@ -61,12 +61,13 @@ class World {
         },
       },
       { hasten: () => void this.hastened++, openView: () => bench.store.openView() },
+      'shop',
     );
   }
 
   open(currentOnly = false): Reader {
     const reader = new Reader();
-    reader.source = this.backups.begin(encodeBackupRequest({ currentOnly }), reader, 'shop');
+    reader.source = this.backups.open(encodeBackupRequest({ currentOnly }), reader);
     return reader;
   }
 

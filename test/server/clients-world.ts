@@ -5,7 +5,8 @@ import type { Identity, LinkId, Network } from '../../src/base/env.js';
 import type { KvorumError } from '../../src/base/errors.js';
 import { anonymous, type AnswerFrame, type Caller, type Principal } from '../../src/server/front/caller.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { Clients, type ClientsOptions, type RequestFrame } from '../../src/server/front/clients.js';
+import { Clients, type ClientsOptions } from '../../src/server/front/clients.js';
+import type { RequestFrame } from '../../src/server/front/dispatcher.js';
 import { Streams } from '../../src/server/front/streams.js';
 import { decodeServerFrames } from '../../src/wire/clients/answer-codec.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
@@ -97,6 +98,7 @@ export class ClientsWorld {
       report: (event) => this.events.push(event),
       timers: this.time.timers,
       limits: { requestsMax, streamsMax },
+      openStream: (caller, frame) => this.streams.open(caller, frame),
       streams: this.streams,
       drained: () => undefined,
       hello: () => this.hello ?? 'this node is not part of a formed cluster yet',

@@ -8,12 +8,12 @@ import { thisSoftware, type Software } from '../../src/kv/format-level.js';
 import { appliedKey } from '../../src/kv/records/schema.js';
 import type { OpenStore } from '../../src/kv/store.js';
 import type { AppliedConfiguration } from '../../src/kv/tables/configuration.js';
-import type { Clients } from '../../src/server/front/clients.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { Life } from '../../src/server/life/life.js';
 import type { ProvedPeer } from '../../src/server/peers/own-side.js';
 import type { Peers } from '../../src/server/peers/peers.js';
 import { readFormationRecord, writeFormationRecord } from '../../src/server/cluster/formation-record.js';
+import { Services } from '../../src/server/services.js';
 import { firstCurrent } from '../../src/storage/folder/current.js';
 import { readNote, writeNote } from '../../src/storage/folder/damage.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -56,6 +56,7 @@ class Bench {
   /** Whom the node is to dial, when it was told last that they may be others. */
   dialed: readonly Member[] = [];
   settled = 0;
+  services: Services | undefined;
 
   constructor(software = thisSoftware, pair = PairBench.fresh(1)) {
     this.pair = pair;
@@ -85,8 +86,10 @@ class Bench {
       version: '0.0.0',
       pid: 1,
       trouble: () => '',
-      clients: clients as unknown as Clients,
+      clients,
       peers: peers as unknown as Peers,
+      createServices: (replica) => (this.services = new Services(replica, undefined)),
+      expectMember: nothing,
       fail: (error) => this.failures.push(error),
       wake: nothing,
       membersChanged: () => (this.dialed = view.others),
@@ -427,7 +430,12 @@ describe('a node whose software is below the level of the cluster', () => {
     const caller = new FakeCaller();
     const ask = (requestId: number): void => {
       const bytes = encodeCommand(command(put('k', 'v'), requestId));
-      replica.request(caller, { kind: 'write', requestId, timeoutMs: 1_000, command: bytes });
+      bench.services?.requests.receive(caller, {
+        kind: 'write',
+        requestId,
+        timeoutMs: 1_000,
+        command: bytes,
+      });
     };
     const from = { from: 'n2', to: 'n1' };
     replica.receive({ kind: 'timeoutNow', ...from, term: 4 });
@@ -444,7 +452,7 @@ describe('a node whose software is below the level of the cluster', () => {
     expect(bench.life.status()).toMatchObject({ appliedIndex: 9, formatLevel: 2 });
     ask(2);
     expect(caller.answers).toHaveLength(1);
-    expect(replica.pendingRequests.writes).toBe(1);
+    expect(bench.services?.pendingRequests.writes).toBe(1);
     expect(bench.failures).toEqual([]);
   });
 
@@ -471,9 +479,14 @@ describe('a node whose software is below the level of the cluster', () => {
     bench.run();
     const caller = new FakeCaller();
     const bytes = encodeCommand(command(put('k', 'v'), 1));
-    replica.request(caller, { kind: 'write', requestId: 1, timeoutMs: 1_000, command: bytes });
+    bench.services?.requests.receive(caller, {
+      kind: 'write',
+      requestId: 1,
+      timeoutMs: 1_000,
+      command: bytes,
+    });
     expect(caller.answers).toEqual([]);
-    expect(replica.pendingRequests.writes).toBe(1);
+    expect(bench.services?.pendingRequests.writes).toBe(1);
   });
 
   it('takes no entry that is above it, and changes nothing', () => {

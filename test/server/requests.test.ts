@@ -147,7 +147,7 @@ describe('an answer that cannot be made', () => {
     const software = thisSoftware;
     const context = { env: time, config: { sliceMs: 2 }, software, stateMachine, store, fail };
     const applier = new Applier(context, {
-      proposals,
+      ownEntries: proposals,
       mustWait: () => false,
       // As if there had been a write before: at revision 0 nothing is read for an answer.
       applied: (index, term, results) =>

@@ -21,17 +21,54 @@ export function checkCircles(sources: readonly Source[]): string[] {
       targets.filter((path) => paths.has(path)),
     );
   }
-  const complaints: string[] = [];
+  return cyclesIn(nextOf).map((cycle) => `circle of imports: ${cycle.join(' -> ')}`);
+}
+
+/**
+ * Cycles of imports between sibling directories at any depth of src, imports of types included. A directory
+ * stands for all files below it. A file that lies beside the directories belongs to none of them.
+ */
+export function checkDirectoryCycles(sources: readonly Source[]): string[] {
+  const nextOf = new Map<string, Set<string>>();
+  const examples = new Map<string, string>();
+  for (const source of sources.filter(({ path }) => path.startsWith('src/'))) {
+    for (const { specifier } of importsOf(source)) {
+      const imported = target(source, specifier);
+      const siblings = imported === undefined ? undefined : siblingsOf(source.path, imported);
+      if (siblings === undefined) continue;
+      const [from, to] = siblings;
+      nextOf.set(from, (nextOf.get(from) ?? new Set<string>()).add(to));
+      examples.set(`${from} ${to}`, `${source.path} imports ${imported}`);
+    }
+  }
+  return cyclesIn(nextOf).map((cycle) => {
+    const imports = cycle.slice(1).map((to, index) => examples.get(`${cycle[index]} ${to}`));
+    return `cycle of directories: ${cycle.join(' -> ')} (${imports.join('; ')})`;
+  });
+}
+
+/** The two directories at which the paths of two files diverge, if both are directories. */
+function siblingsOf(first: string, second: string): [string, string] | undefined {
+  const from = posix.dirname(first).split('/');
+  const to = posix.dirname(second).split('/');
+  const depth = from.findIndex((name, index) => name !== to[index]);
+  if (depth < 0 || depth >= to.length) return undefined;
+  return [from.slice(0, depth + 1).join('/'), to.slice(0, depth + 1).join('/')];
+}
+
+/** One cycle for each back edge of a depth-first search. Its first vertex is repeated at the end. */
+function cyclesIn(nextOf: ReadonlyMap<string, Iterable<string>>): string[][] {
+  const cycles: string[][] = [];
   const done = new Set<string>();
-  const follow = (path: string, way: readonly string[]): void => {
-    const position = way.indexOf(path);
-    if (position >= 0) complaints.push(`circle of imports: ${[...way.slice(position), path].join(' -> ')}`);
-    if (position >= 0 || done.has(path)) return;
-    for (const next of nextOf.get(path) ?? []) follow(next, [...way, path]);
-    done.add(path);
+  const follow = (vertex: string, path: readonly string[]): void => {
+    const position = path.indexOf(vertex);
+    if (position >= 0) cycles.push([...path.slice(position), vertex]);
+    if (position >= 0 || done.has(vertex)) return;
+    for (const next of nextOf.get(vertex) ?? []) follow(next, [...path, vertex]);
+    done.add(vertex);
   };
-  for (const path of paths) follow(path, []);
-  return complaints;
+  for (const vertex of nextOf.keys()) follow(vertex, []);
+  return cycles;
 }
 
 /**

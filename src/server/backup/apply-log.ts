@@ -7,7 +7,6 @@ import { thisSoftware } from '../../kv/format-level.js';
 import type { ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
 import { containTimers, type Contain } from '../containment.js';
-import { Proposals } from '../front/proposals.js';
 import type { OpenedStore } from '../life/pair.js';
 import { systemClock, systemTimers } from '../platform.js';
 import { Applier } from '../replica/applier.js';
@@ -46,7 +45,7 @@ export function applyLog(
     mayRemove: () => false,
   });
   const applier: Applier = new Applier(context, {
-    proposals: new Proposals(defaultNodeConfig.limits, thisSoftware.commandLevels.principal),
+    ownEntries: { batchOf: () => undefined },
     mustWait: () => writer.isBehind,
     applied: () => undefined,
     reached: (index) => {

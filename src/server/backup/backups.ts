@@ -10,7 +10,7 @@ import { SavedReader, savedTables } from '../../kv/saved/reader.js';
 import type { SavedState } from '../../kv/saved/state.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { decodeBackupRequest } from '../../wire/clients/backups.js';
-import type { StreamOut, StreamSource } from '../front/streams.js';
+import type { StreamOut, StreamSource, StreamTopic } from '../front/streams.js';
 import type { ReplicaContext } from '../replica/context.js';
 import type { ReadPoints } from '../replica/read-points.js';
 import type { StoreWriter } from '../replica/store-writer.js';
@@ -28,45 +28,52 @@ const backupsMax = 2;
 const aheadFrames = 2;
 const haltWords = 'the node is stopping, or replaces its data; begin the backup again';
 
-export class Backups {
+export class Backups implements StreamTopic {
   private readonly context: BackupsContext;
   private readonly readPoints: Pick<ReadPoints, 'await'>;
   private readonly writer: Writer;
-  private readonly open = new Set<OpenBackup>();
+  private readonly clusterName: string | undefined;
+  private readonly active = new Set<OpenBackup>();
   private isHalted = false;
 
-  constructor(context: BackupsContext, readPoints: Pick<ReadPoints, 'await'>, writer: Writer) {
+  constructor(
+    context: BackupsContext,
+    readPoints: Pick<ReadPoints, 'await'>,
+    writer: Writer,
+    clusterName: string | undefined,
+  ) {
+    this.clusterName = clusterName;
     this.context = context;
     this.readPoints = readPoints;
     this.writer = writer;
   }
 
-  /** `clusterName`: as the node was told. Throws why there can be none now, or `PROTOCOL`. */
-  begin(argument: Uint8Array, out: StreamOut, clusterName: string | undefined): StreamSource {
+  /** Throws why there can be none now, or `PROTOCOL`. */
+  open(argument: Uint8Array, out: StreamOut): StreamSource {
     const { currentOnly } = decodeBackupRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltWords);
-    if (this.open.size >= backupsMax) {
+    if (this.active.size >= backupsMax) {
       const message = `this node gives ${backupsMax} backups already, its limit; ask another, or wait`;
       throw new KvorumError('OVERLOADED', message, { details: { backupsMax } });
     }
-    const name = clusterName ?? null;
+    const name = this.clusterName ?? null;
     const backup = new OpenBackup(this.context, this.writer, { currentOnly, name }, out, () =>
-      this.open.delete(backup),
+      this.active.delete(backup),
     );
-    this.open.add(backup);
+    this.active.add(backup);
     backup.startAt(this.readPoints);
     return backup;
   }
 
   /** The store holds more than before. */
   written(): void {
-    for (const backup of this.open) backup.storeGrew();
+    for (const backup of this.active) backup.storeGrew();
   }
 
   /** The replica ends, and its store is closed. */
   halt(): void {
     this.isHalted = true;
-    for (const backup of this.open) backup.fail(new KvorumError('UNAVAILABLE', haltWords));
+    for (const backup of this.active) backup.fail(new KvorumError('UNAVAILABLE', haltWords));
   }
 }
 

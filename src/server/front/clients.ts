@@ -6,7 +6,7 @@ import { assertNever } from '../../base/assert.js';
 import { linkBacklogBytes, type LinkId, type Network, type Report, type Timers } from '../../base/env.js';
 import { KvorumError, type Outcome } from '../../base/errors.js';
 import { commandLevels } from '../../kv/format-level.js';
-import type { ClientFrame } from '../../wire/clients/requests.js';
+import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
 import type {
   LeaderNotice,
   ServerFrame,
@@ -29,13 +29,9 @@ import {
   type Principal,
 } from './caller.js';
 import type { NodeEvent } from '../events.js';
+import type { OpenStreams, RequestFrame } from './dispatcher.js';
 import { Intake } from './intake.js';
-import type { StreamCaller, Streams } from './streams.js';
-
-type StreamFrameKind = 'openStream' | 'streamCredit' | 'closeStream';
-
-/** A request frame: not the handshake, not of a stream, and not the two that need none of the node's work. */
-export type RequestFrame = Exclude<ClientFrame, { kind: 'hello' | 'cancel' | 'ping' | StreamFrameKind }>;
+import type { StreamCaller } from './streams.js';
 
 export interface ClientsOptions {
   readonly network: Network;
@@ -45,7 +41,8 @@ export interface ClientsOptions {
   /** Or why the node cannot serve yet: clients are sent away to come again. */
   hello(): ServerHello | string;
   request(caller: Caller, frame: RequestFrame): void;
-  readonly streams: Streams;
+  openStream(caller: StreamCaller, frame: OpenStream): void;
+  readonly streams: OpenStreams;
   /** A connection has room again. */
   drained(): void;
   /** There is something to send: call `flush` at the end of this turn. */
@@ -243,7 +240,7 @@ export class Clients {
         client.requests.cancel(frame.requestId);
         return;
       case 'openStream':
-        this.options.streams.open(client, frame);
+        this.options.openStream(client, frame);
         return;
       case 'streamCredit':
         this.options.streams.credit(client, frame);

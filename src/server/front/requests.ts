@@ -1,5 +1,5 @@
-// The one door for clients' requests: whatever protocol they came by, they pass here decoded and checked,
-// and later meet authorization here. Writes go to the log, reads to `reads`; every request is answered
+// Validates the requests that the dispatcher passes to a replica, and builds the responses to writes.
+// Writes go to the log, reads to `reads`; every request is answered
 // exactly once.
 
 import { assertNever } from '../../base/assert.js';
@@ -27,10 +27,15 @@ import { stepsOn } from '../../kv/operations/transactions/walk.js';
 import { keyWrittenTwice } from '../../kv/operations/transactions/written-once.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { ErrorAnswer, WriteAnswer } from '../../wire/clients/answers.js';
-import type { RaiseFormatRequest, WriteRequest } from '../../wire/clients/requests.js';
-import type { MemberRequest } from '../members/member-changes.js';
+import type {
+  ChangeMemberRequest,
+  JoinRequest,
+  MembersRequest,
+  RaiseFormatRequest,
+  WriteRequest,
+} from '../../wire/clients/requests.js';
 import { errorAnswer, isDamage, type AnswerFrame, type Caller } from './caller.js';
-import type { RequestFrame } from './clients.js';
+import type { RequestFrame } from './dispatcher.js';
 import type { PendingWrite, Proposals } from './proposals.js';
 import { unsupported } from './level-check.js';
 import type { LaterRead } from './later-read.js';
@@ -51,7 +56,7 @@ export interface RequestsOptions {
   /** Answers when the level is raised, or why it is not. */
   raiseFormat(caller: Caller, frame: RaiseFormatRequest): void;
   /** Answers who the members are, or when they have changed. */
-  members(caller: Caller, frame: MemberRequest): void;
+  members(caller: Caller, frame: MembersRequest | ChangeMemberRequest | JoinRequest): void;
   /** The store is damaged: the node may answer for nothing any more. */
   damaged(error: Error): void;
   /** There are writes to propose: call `propose` at the end of this turn. */

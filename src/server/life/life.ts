@@ -50,7 +50,8 @@ import { statusOf } from './status.js';
 import { rebuildPair, unrepairable, type NewPair } from './rebuild.js';
 import { RecoveryWait } from './recovery-wait.js';
 import { Replacements } from './replacements.js';
-import { Replica } from '../replica/replica.js';
+import type { ExpectedNode } from '../members/newcomers.js';
+import { Replica, type ReplicaOptions } from '../replica/replica.js';
 import { reportCatchingUp, sentThrough } from '../snapshots/figures.js';
 import {
   formatLevelOf,
@@ -77,8 +78,12 @@ export interface LifeOptions {
   readonly pid: number;
   /** What is wrong around the node, such as its certificate, in words; empty when nothing is. */
   readonly trouble: () => string;
-  readonly clients: Clients;
+  readonly clients: Pick<Clients, 'notifyLeader' | 'greetAgain' | 'closeAll'>;
   readonly peers: Peers;
+  /** Called for each new replica. */
+  readonly createServices: ReplicaOptions['createServices'];
+  /** A node that the cluster expects to join has connected. Called only while a replica runs. */
+  expectMember(node: ExpectedNode): void;
   fail(error: Error): void;
   wake(): void;
   /** The members that this node has to do with may be others now. */
@@ -285,7 +290,7 @@ export class Life {
     }
     const address = view.addressOf(peer);
     if (standing.kind === 'running' && address !== undefined) {
-      standing.replica.memberChanges.expect({ name: peer, instanceId, address });
+      this.options.expectMember({ name: peer, instanceId, address });
     }
     return undefined;
   }
@@ -469,6 +474,7 @@ export class Life {
       peers,
       view,
       isCatchingUp,
+      createServices: this.options.createServices,
       caughtUp: () => this.noteCaughtUp(),
       membership: () => this.record.membership,
       noteMembers: (members) => this.record.note(members),

@@ -20,7 +20,9 @@ export interface AnonymousLeasesOptions {
   readonly report: Report<NodeEvent>;
   /** The data folder. */
   readonly disk: Disk;
-  readonly node: Pick<ServerNode, 'request' | 'raft' | 'stateMachine'>;
+  readonly node: Pick<ServerNode, 'raft' | 'stateMachine'> & {
+    readonly local: Pick<ServerNode['local'], 'request'>;
+  };
   /** Clients may come without a certificate. */
   readonly areLetIn: boolean;
 }
@@ -104,7 +106,12 @@ export class AnonymousLeases {
     operations.forEach((operation, before) => {
       const session = { sessionId, createdClusterTimeMs, sequence: before + 1, acknowledgedThrough: before };
       const command = encodeCommand({ kind: 'client', session, operation });
-      node.request(nobody, { kind: 'write', requestId: before + 1, timeoutMs: writeTimeoutMs, command });
+      node.local.request(nobody, {
+        kind: 'write',
+        requestId: before + 1,
+        timeoutMs: writeTimeoutMs,
+        command,
+      });
     });
   }
 }

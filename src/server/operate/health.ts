@@ -12,7 +12,11 @@ type HealthContext = Pick<ReplicaContext, 'nodeId' | 'env' | 'config' | 'raft' |
 /** Writes that a node has refused for lack of capacity, by error code. */
 type RefusedWrites = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
 
-export function healthOf(context: HealthContext, space: FreeSpace, refused: RefusedWrites): NodeHealth {
+export function healthOf(
+  context: HealthContext,
+  space: Pick<FreeSpace, 'freeBytes' | 'shortage'>,
+  refused: RefusedWrites,
+): NodeHealth {
   const { raft, view } = context;
   const isAvailable = availability(context);
   const { voters, outgoingVoters = voters } = raft.configuration;

@@ -4,18 +4,27 @@
 
 import { assert } from '../../base/assert.js';
 import type { NodeEnv } from '../../base/env.js';
-import type { CommandResult } from '../../kv/commands.js';
+import type { ClientCommand, CommandResult, EntryTimes } from '../../kv/commands.js';
 import type { EntryToApply } from '../../kv/state-machine.js';
 import type { StoreRange } from '../../kv/store.js';
 import type { LogEntry, LogIndex, Term } from '../../raft/types.js';
 import { decodeEntryPayload, decodeFormation } from '../../wire/commands/entry-codec.js';
 import type { NodeConfig } from '../config/node-config.js';
-import type { Proposals } from '../front/proposals.js';
 import type { ReplicaContext } from './context.js';
+
+/** An entry that this node proposed and still holds in decoded form. */
+interface OwnEntry {
+  readonly times: EntryTimes;
+  readonly writes: readonly { readonly command: ClientCommand }[];
+}
+
+export interface OwnEntries {
+  batchOf(index: LogIndex, term: Term): OwnEntry | undefined;
+}
 
 /** What the applier needs of its replica. */
 export interface ApplierHost {
-  readonly proposals: Proposals;
+  readonly ownEntries: OwnEntries;
   /** The store is too far behind: applying goes on with `resume`. */
   mustWait(): boolean;
   /** One entry took effect; results of its commands in order. */
@@ -131,7 +140,7 @@ export class Applier {
       if (index > 1) return { ...nothing, configuration: entry.payload };
       return { ...nothing, formatLevel: decodeFormation(entry.payload).formatLevel };
     }
-    const own = this.host.proposals.batchOf(index, term);
+    const own = this.host.ownEntries.batchOf(index, term);
     if (own !== undefined) {
       return { index, term, times: own.times, commands: own.writes.map((write) => write.command) };
     }

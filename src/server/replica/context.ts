@@ -10,10 +10,10 @@ import type { Raft } from '../../raft/raft.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { Wal } from '../../storage/wal/wal.js';
 import type { Formation } from '../../wire/commands/entry-codec.js';
+import type { LeaderNotice } from '../../wire/clients/answers.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import type { ServerEnv } from '../events.js';
 import type { NodeConfig } from '../config/node-config.js';
-import type { Clients } from '../front/clients.js';
 import type { Peers } from '../peers/peers.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Membership } from '../cluster/formation-record.js';
@@ -30,7 +30,7 @@ export interface ReplicaSurroundings {
   readonly stateMachine: StateMachine;
   readonly store: OrderedStore;
   readonly wal: Wal;
-  readonly clients: Pick<Clients, 'notifyLeader' | 'greetAgain'>;
+  readonly clients: { notifyLeader(notice: LeaderNotice): void; greetAgain(): void };
   readonly peers: Pick<
     Peers,
     'send' | 'isUp' | 'cameFrom' | 'sendSnapshot' | 'sendStateHash' | 'formatLevelMaxOf' | 'isCatchingUp'

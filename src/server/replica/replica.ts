@@ -1,54 +1,41 @@
-// A member's copy of the replicated state: the core with its loop, log, state machine, writes and reads,
+// A member's copy of the replicated state: the core with its loop, log and state machine,
 // wired together. A replica has one store and one log as long as it lives; when those are replaced, another
 // replica takes its place (server/life/life.ts). What is here is wiring; every rule lives in the part it
 // belongs to.
 
-import type { Entropy, NodeId, TimerHandle } from '../../base/env.js';
+import type { NodeId, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { ClientCommand } from '../../kv/commands.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import type { AppliedConfiguration } from '../../kv/tables/configuration.js';
 import { tableKinds } from '../../kv/tables/index.js';
-import type { Contradiction } from '../../raft/io.js';
+import type { ConfirmedRead, Contradiction } from '../../raft/io.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Configuration, HardState, LogEntry } from '../../raft/types.js';
-import type { NodeHealth } from '../../wire/clients/status.js';
 import type { StateHashFrame } from '../../wire/peers/frames.js';
 import { decodeEntryTimes } from '../../wire/commands/entry-codec.js';
 import type { SnapshotCursor, SnapshotResult } from '../../wire/snapshots/frames.js';
-import { Backups } from '../backup/backups.js';
 import { Applier } from './applier.js';
 import { beginCore, type CoreOptions } from './begin-core.js';
 import { CatchUp, catchUpRequestIds } from './catch-up.js';
-import type { Caller } from '../front/caller.js';
-import type { RequestFrame } from '../front/clients.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext, ReplicaSurroundings } from './context.js';
 import { FreeSpace } from '../space/free-space.js';
 import { checkPayloads } from './entry-checks.js';
-import { FormatRaise } from '../front/format-raise.js';
 import { levelOfState } from './format-level.js';
 import { HashComparison, type HashDifference } from './hash-comparison.js';
 import { forgottenError, historyError, stateError } from './divergence.js';
 import { HandOver } from './hand-over.js';
 import { LeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../space/log-retention.js';
-import { MemberChanges } from '../members/member-changes.js';
-import { healthOf } from '../operate/health.js';
 import { Readiness } from './readiness.js';
 import { ReadPoints } from './read-points.js';
+import { randomUint32 } from './random.js';
+import type { ReplicaHandle, ReplicaServices } from './services.js';
 import { SetBackDisk } from './set-back.js';
 import { RaftLoop, type Leadership, type LoopSink } from './loop.js';
-import { refuseByLevel, refuseUnnamed } from '../front/level-check.js';
-import { Proposals } from '../front/proposals.js';
-import { Reads } from '../front/reads.js';
-import { Requests } from '../front/requests.js';
-import { SessionOpenings } from '../front/session-openings.js';
-import { Statuses } from '../front/statuses.js';
 import { Deadlines } from './deadlines.js';
 import { SnapshotSender } from '../snapshots/sender.js';
-import { WatchHub } from '../watch/hub.js';
 import { StoreWriter } from './store-writer.js';
 import { Vigil } from './vigil.js';
 
@@ -57,33 +44,25 @@ export interface ReplicaOptions extends ReplicaSurroundings, CoreOptions {
   caughtUp(): void;
   /** What the error says is known at the next start, from when this returns. */
   noteDamage(error: Error): void;
+  /** Called once, before the first step of the core. */
+  createServices(replica: ReplicaHandle): ReplicaServices;
 }
-
-/** What watches may hold until it is read. */
-const watchesWaitingBytesMax = 64 * 1_048_576;
 
 export class Replica implements LoopSink {
   readonly raft: Raft;
-  readonly reads: Reads;
-  readonly proposals: Proposals;
   readonly sender: SnapshotSender;
   readonly readiness: Readiness;
-  readonly watches: WatchHub;
-  readonly backups: Backups;
   readonly vigil: Vigil;
-  readonly memberChanges: MemberChanges;
   private readonly context: ReplicaContext;
   private readonly loop: RaftLoop;
   private readonly applier: Applier;
   private readonly writer: StoreWriter;
-  private readonly statuses: Statuses;
-  private readonly requests: Requests;
+  private readonly services: ReplicaServices;
   private readonly clusterClock: ClusterClock;
   private readonly lease: LeaseGuard;
   private readonly readPoints: ReadPoints;
   private tickTimer: TimerHandle | undefined;
   private readonly deadlines: Deadlines;
-  private readonly formatRaise: FormatRaise;
   private readonly retention: LogRetention;
   private readonly hashes: HashComparison;
   private readonly catchUp: CatchUp | undefined;
@@ -120,27 +99,21 @@ export class Replica implements LoopSink {
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
     this.lease = new LeaseGuard(context);
     this.observeStamps(options.recovered.log.recentEntries);
-    this.proposals = new Proposals(config.limits, options.software.commandLevels.principal);
     this.freeSpace = new FreeSpace(env, options.wal, config.wal, options.store);
     this.writer = new StoreWriter(context, {
       mayFreeze: () => !this.applier.isMidEntry,
       onProgress: () => {
         this.applier.resume();
-        this.backups.written();
+        this.services.storeWritten();
       },
       mayRemove: () => !this.sender.holdsHistory,
     });
-    this.applier = this.createApplier();
-    this.reads = this.createReads();
-    this.statuses = new Statuses({ ...options, health: () => this.health });
+    const firstReadId = randomUint32(env.entropy) * 65_536;
     this.vigil = new Vigil(context, () => this.notifyLeader());
     this.readPoints = new ReadPoints(context, randomUint32(env.entropy) * 65_536);
     this.readiness = new Readiness(context, this.readPoints);
-    this.watches = this.createWatches();
-    this.backups = new Backups(context, this.readPoints, this.writer);
-    this.requests = this.createRequests();
-    this.formatRaise = new FormatRaise(context, this.clusterClock);
-    this.memberChanges = new MemberChanges(context);
+    this.services = options.createServices(this.createHandle(firstReadId));
+    this.applier = this.createApplier();
     this.deadlines = new Deadlines(context, this.clusterClock);
     this.sender = this.createSender();
     this.retention = new LogRetention(context, this.sender);
@@ -155,10 +128,6 @@ export class Replica implements LoopSink {
     return this.clusterClock.timeMs;
   }
 
-  get health(): NodeHealth {
-    return healthOf(this.context, this.freeSpace, this.requests.refusedWrites);
-  }
-
   /** It takes part in nothing any more. */
   get isHalted(): boolean {
     return this.halted;
@@ -168,11 +137,6 @@ export class Replica implements LoopSink {
   get promises(): HardState {
     const { currentTerm, votedFor, commitIndex } = this.raft;
     return { currentTerm, votedFor, commitIndex };
-  }
-
-  get pendingRequests(): { readonly writes: number; readonly writeBytes: number; readonly reads: number } {
-    const { pendingCommands: writes, pendingBytes: writeBytes } = this.proposals;
-    return { writes, writeBytes, reads: this.reads.pendingReads };
   }
 
   /**
@@ -209,7 +173,7 @@ export class Replica implements LoopSink {
   receiveStateHash(peer: NodeId, frame: StateHashFrame): void {
     if (!this.halted) this.hashes.receive(peer, frame);
     // A member sends its hash for an index only after it has applied that index.
-    if (!this.halted) this.memberChanges.peerApplied(peer, frame.index);
+    if (!this.halted) this.services.peerApplied(peer, frame.index);
   }
 
   /** Members that do not hold the same, as far as this one has heard. */
@@ -220,21 +184,6 @@ export class Replica implements LoopSink {
   /** An answer to a snapshot that this node sends. Throws `PROTOCOL` for one that no receiver gives. */
   receiveSnapshot(peer: NodeId, frame: SnapshotCursor | SnapshotResult): void {
     if (!this.halted) this.sender.receive(peer, frame);
-  }
-
-  request(caller: Caller, frame: RequestFrame): void {
-    this.requests.receive(caller, frame);
-  }
-
-  /** End of a turn: what gathered goes into the log and into one ReadIndex round. */
-  flush(): void {
-    if (this.halted) return;
-    // Commit when idle, batch when busy: what arrives while the log syncs becomes the next entry, and costs
-    // one sync, one message to each peer and one acknowledgement, however many writes it holds. One unit at a
-    // time, and a bounded one, also keeps a busy disk from looking like one that hangs.
-    if (this.proposals.hasGathered && !this.loop.isLogBusy) this.propose();
-    this.reads.flush();
-    this.statuses.flush();
   }
 
   /**
@@ -276,16 +225,16 @@ export class Replica implements LoopSink {
     this.applier.enqueue(entries);
   }
 
-  confirmReads(reads: Parameters<Reads['confirm']>[0]): void {
+  confirmReads(reads: readonly ConfirmedRead[]): void {
     this.catchUp?.confirm(reads);
     this.readPoints.confirm(reads);
-    this.reads.confirm(reads.filter(({ requestId }) => requestId < catchUpRequestIds));
+    this.services.confirmReads(reads.filter(({ requestId }) => requestId < catchUpRequestIds));
   }
 
   failReads(requestIds: readonly number[]): void {
     this.catchUp?.fail(requestIds);
     this.readPoints.fail(requestIds);
-    this.reads.fail(requestIds.filter((requestId) => requestId < catchUpRequestIds));
+    this.services.failReads(requestIds.filter((requestId) => requestId < catchUpRequestIds));
   }
 
   sendSnapshots(peers: readonly NodeId[]): void {
@@ -309,10 +258,9 @@ export class Replica implements LoopSink {
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
       this.deadlines.leadershipEnded();
-      this.formatRaise.leadershipEnded();
-      this.memberChanges.leadershipEnded();
+      this.services.leadershipEnded();
       if (!now.isLeader) this.sender.cancelAll();
-      this.dropWrites();
+      this.services.dropWrites();
       this.handingOver?.leadershipEnded();
     }
     if (term !== before.term && this.raft.role === 'candidate') {
@@ -331,30 +279,42 @@ export class Replica implements LoopSink {
   }
 
   logIdle(): void {
-    if (this.proposals.hasGathered) this.context.wake();
+    this.services.logIdle();
   }
 
   // ---- wiring
 
+  private createHandle(firstReadId: number): ReplicaHandle {
+    const { context, clusterClock, readPoints, writer, freeSpace } = this;
+    return {
+      context,
+      clusterClock,
+      readPoints,
+      writer,
+      freeSpace,
+      firstReadId,
+      isLogBusy: () => this.loop.isLogBusy,
+      holdsLease: () => this.lease.isHeld(),
+      acceptsWrites: () => this.raft.role === 'leader' && this.mayLead,
+      notLeader: () => this.notLeader(),
+    };
+  }
+
   private createApplier(): Applier {
     return new Applier(this.context, {
-      proposals: this.proposals,
+      ownEntries: this.services.ownEntries,
       mustWait: () => this.writer.isBehind,
       applied: (index, term, results) => {
-        this.proposals.applied(index, term, results, (write, result) =>
-          this.requests.answerWrite(write, result),
-        );
-        this.formatRaise.applied(index, term);
+        this.services.entryApplied(index, term, results);
         const { configuration } = this.context.stateMachine;
         if (configuration?.index === index) this.membersApplied(configuration);
       },
       reached: (index) => {
-        this.reads.reached(index);
-        this.watches.applied();
+        this.services.stateAdvanced(index);
         this.readPoints.reached(index);
         this.writer.noteApplied();
         this.loop.step({ kind: 'applied', index });
-        this.memberChanges.applied();
+        this.services.coreAdvanced();
         this.hashes.applied(index);
       },
     });
@@ -393,17 +353,10 @@ export class Replica implements LoopSink {
   private endAnswers(): void {
     // Whether somebody takes over or not: the core takes proposals again when nobody does in time.
     this.mayAnswer = false;
-    this.reads.halt();
     this.readiness.halt();
     this.readPoints.halt();
-    this.watches.halt();
-    this.backups.halt();
-    this.dropWrites();
-  }
-
-  /** Whoever leads next knows what becomes of them. */
-  private dropWrites(): void {
-    this.proposals.dropAll((write, sent) => this.requests.answerLostLeadership(write, sent));
+    this.services.halt();
+    this.services.dropWrites();
   }
 
   private createCatchUp(caughtUp: () => void): CatchUp {
@@ -429,87 +382,6 @@ export class Replica implements LoopSink {
       damaged: (error) => this.context.fail(error),
       ended: (peer, installed) => loop.step({ kind: 'snapshotEnded', peer, installed }),
     });
-  }
-
-  private createReads(): Reads {
-    const { env, config, stateMachine } = this.context;
-    return new Reads({
-      stateMachine,
-      clock: env.clock,
-      timers: env.timers,
-      pendingReadsMax: config.limits.pendingReadsMax,
-      sliceMs: config.sliceMs,
-      firstRequestId: randomUint32(env.entropy) * 65_536,
-      requestReadIndex: (requestId, mayUseLease) =>
-        this.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
-      holdsLease: () => this.lease.isHeld(),
-      wake: () => this.context.wake(),
-    });
-  }
-
-  private createWatches(): WatchHub {
-    const { env, config, stateMachine, fail } = this.context;
-    return new WatchHub({
-      stateMachine,
-      clock: env.clock,
-      timers: env.timers,
-      sliceMs: config.sliceMs,
-      confirmMs: config.raft.electionTimeoutMsMax,
-      waitingBytesMax: watchesWaitingBytesMax,
-      report: env.report,
-      seed: randomUint32(env.entropy),
-      awaitReadPoint: (reached) => this.readPoints.await(reached),
-      damaged: fail,
-    });
-  }
-
-  private createRequests(): Requests {
-    const { clock } = this.context.env;
-    const addressPercent = this.context.config.limits.addressClientsPercent;
-    return new Requests({
-      proposals: this.proposals,
-      reads: this.reads,
-      refuseWrite: (command, caller) => this.refuseWrite(command, caller),
-      clock,
-      statuses: this.statuses,
-      openings: new SessionOpenings({ clock, addressPercent }),
-      slotOf: (sessionId) => this.context.stateMachine.slotOf(sessionId),
-      raiseFormat: (caller, frame) => this.formatRaise.request(caller, frame),
-      members: (caller, frame) => this.memberChanges.request(caller, frame),
-      damaged: (error) => this.context.fail(error),
-      wake: () => this.context.wake(),
-    });
-  }
-
-  private propose(): void {
-    const { formatLevel } = this.context;
-    const batches = this.proposals.takeBatches(formatLevel, () => this.clusterClock.stamp());
-    const proposals = batches.map(({ payload }) => ({ kind: 'command' as const, payload }));
-    const result = this.loop.step({ kind: 'propose', proposals })?.proposal;
-    if (result?.accepted === true) {
-      this.proposals.appended(batches, result.term, result.firstIndex);
-      return;
-    }
-    const error =
-      result?.reason === 'tooMuch'
-        ? new KvorumError(
-            'OVERLOADED',
-            'more bytes wait to be committed than raft.uncommittedBytesMax; send less at a time',
-          )
-        : this.notLeader();
-    this.proposals.drop(batches, (write) => this.requests.answerRefused(write, error));
-  }
-
-  private refuseWrite(command: ClientCommand, caller: Caller): KvorumError | undefined {
-    if (this.raft.role !== 'leader' || !this.mayLead) return this.notLeader();
-    const { stateMachine, software, formatLevel } = this.context;
-    // What was committed before its term, a leader has applied once it has applied an entry of that term.
-    const isNewest = stateMachine.appliedTerm === this.raft.currentTerm;
-    return (
-      refuseByLevel(command, formatLevel, isNewest, software) ??
-      refuseUnnamed(caller, formatLevel, isNewest, software) ??
-      this.freeSpace.refuse(command)
-    );
   }
 
   /** Another member is to take over otherwise. */
@@ -566,7 +438,7 @@ export class Replica implements LoopSink {
     this.readPoints.check();
     this.hashes.tick();
     this.vigil.check();
-    this.memberChanges.check();
+    this.services.tick();
   }
 
   private get hasOtherVoters(): boolean {
@@ -595,18 +467,11 @@ export class Replica implements LoopSink {
     if (this.halted) return;
     this.halted = true;
     this.loop.halt();
-    this.reads.halt();
     this.readiness.halt();
     this.readPoints.halt();
-    this.watches.halt();
-    this.backups.halt();
+    this.services.halt();
     this.deadlines.halt();
     this.sender.close();
     if (this.tickTimer !== undefined) this.context.env.timers.clear(this.tickTimer);
   }
-}
-
-function randomUint32(entropy: Entropy): number {
-  const bytes = entropy.bytes(4);
-  return new DataView(bytes.buffer, bytes.byteOffset, 4).getUint32(0);
 }

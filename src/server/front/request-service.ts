@@ -1,0 +1,123 @@
+// Serves requests on one replica: wires together validation, proposals, reads, status requests and format
+// upgrades, and proposes the gathered writes at the end of each event-loop tick.
+
+import { KvorumError } from '../../base/errors.js';
+import type { ClientCommand, CommandResult } from '../../kv/commands.js';
+import type { LogIndex, Term } from '../../raft/types.js';
+import type { NodeHealth } from '../../wire/clients/status.js';
+import type { ReplicaHandle } from '../replica/services.js';
+import type { Caller } from './caller.js';
+import { FormatRaise } from './format-raise.js';
+import { refuseByLevel, refuseUnnamed } from './level-check.js';
+import { Proposals } from './proposals.js';
+import { Reads } from './reads.js';
+import { Requests, type RequestsOptions } from './requests.js';
+import { SessionOpenings } from './session-openings.js';
+import { Statuses } from './statuses.js';
+
+export interface RequestServiceOptions extends Pick<RequestsOptions, 'members'> {
+  health(): NodeHealth;
+}
+
+export class RequestService {
+  readonly requests: Requests;
+  readonly proposals: Proposals;
+  readonly reads: Reads;
+  private readonly replica: ReplicaHandle;
+  private readonly statuses: Statuses;
+  private readonly formatRaise: FormatRaise;
+
+  constructor(replica: ReplicaHandle, { members, health }: RequestServiceOptions) {
+    this.replica = replica;
+    const { context } = replica;
+    const { env, config, software, stateMachine, status, wake } = context;
+    const { clock, timers } = env;
+    this.proposals = new Proposals(config.limits, software.commandLevels.principal);
+    this.reads = new Reads({
+      stateMachine,
+      clock,
+      timers,
+      pendingReadsMax: config.limits.pendingReadsMax,
+      sliceMs: config.sliceMs,
+      firstRequestId: replica.firstReadId,
+      requestReadIndex: (requestId, mayUseLease) =>
+        context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
+      holdsLease: replica.holdsLease,
+      wake,
+    });
+    this.statuses = new Statuses({ status, health, wake });
+    this.formatRaise = new FormatRaise(context, replica.clusterClock);
+    this.requests = new Requests({
+      proposals: this.proposals,
+      reads: this.reads,
+      refuseWrite: (command, caller) => this.refuseWrite(command, caller),
+      clock,
+      statuses: this.statuses,
+      openings: new SessionOpenings({ clock, addressPercent: config.limits.addressClientsPercent }),
+      slotOf: (sessionId) => stateMachine.slotOf(sessionId),
+      raiseFormat: (caller, frame) => this.formatRaise.request(caller, frame),
+      members,
+      damaged: context.fail,
+      wake,
+    });
+  }
+
+  /** End of a turn: what gathered goes into the log and into one ReadIndex round. */
+  flush(): void {
+    // Commit when idle, batch when busy: what arrives while the log syncs becomes the next entry, and costs
+    // one sync, one message to each peer and one acknowledgement, however many writes it holds. One unit at a
+    // time, and a bounded one, also keeps a busy disk from looking like one that hangs.
+    if (this.proposals.hasGathered && !this.replica.isLogBusy()) this.propose();
+    this.reads.flush();
+    this.statuses.flush();
+  }
+
+  entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    this.proposals.applied(index, term, results, (write, result) => this.requests.answerWrite(write, result));
+    this.formatRaise.applied(index, term);
+  }
+
+  logIdle(): void {
+    if (this.proposals.hasGathered) this.replica.context.wake();
+  }
+
+  leadershipEnded(): void {
+    this.formatRaise.leadershipEnded();
+  }
+
+  /** Whoever leads next knows what becomes of them. */
+  dropWrites(): void {
+    this.proposals.dropAll((write, sent) => this.requests.answerLostLeadership(write, sent));
+  }
+
+  private propose(): void {
+    const { formatLevel, loop } = this.replica.context;
+    const batches = this.proposals.takeBatches(formatLevel, () => this.replica.clusterClock.stamp());
+    const proposals = batches.map(({ payload }) => ({ kind: 'command' as const, payload }));
+    const result = loop.step({ kind: 'propose', proposals })?.proposal;
+    if (result?.accepted === true) {
+      this.proposals.appended(batches, result.term, result.firstIndex);
+      return;
+    }
+    const error =
+      result?.reason === 'tooMuch'
+        ? new KvorumError(
+            'OVERLOADED',
+            'more bytes wait to be committed than raft.uncommittedBytesMax; send less at a time',
+          )
+        : this.replica.notLeader();
+    this.proposals.drop(batches, (write) => this.requests.answerRefused(write, error));
+  }
+
+  private refuseWrite(command: ClientCommand, caller: Caller): KvorumError | undefined {
+    if (!this.replica.acceptsWrites()) return this.replica.notLeader();
+    const { stateMachine, software, formatLevel, raft } = this.replica.context;
+    // What was committed before its term, a leader has applied once it has applied an entry of that term.
+    const isNewest = stateMachine.appliedTerm === raft.currentTerm;
+    return (
+      refuseByLevel(command, formatLevel, isNewest, software) ??
+      refuseUnnamed(caller, formatLevel, isNewest, software) ??
+      this.replica.freeSpace.refuse(command)
+    );
+  }
+}

@@ -1,0 +1,59 @@
+// The boundary between a replica and the services that run on it (requests, watches, backups, membership):
+// what the replica offers them, and what it notifies them of. The node constructs the services.
+
+import type { NodeId } from '../../base/env.js';
+import type { KvorumError } from '../../base/errors.js';
+import type { CommandResult } from '../../kv/commands.js';
+import type { ConfirmedRead } from '../../raft/io.js';
+import type { LogIndex, Term } from '../../raft/types.js';
+import type { FreeSpace } from '../space/free-space.js';
+import type { OwnEntries } from './applier.js';
+import type { ClusterClock } from './cluster-clock.js';
+import type { ReplicaContext } from './context.js';
+import type { ReadPoints } from './read-points.js';
+import type { StoreWriter } from './store-writer.js';
+
+/** What services may use of a replica. Their constructors must not step the core. */
+export interface ReplicaHandle {
+  readonly context: ReplicaContext;
+  readonly clusterClock: Pick<ClusterClock, 'stamp'>;
+  readonly readPoints: Pick<ReadPoints, 'await'>;
+  readonly writer: Pick<StoreWriter, 'hasten' | 'openView'>;
+  readonly freeSpace: Pick<FreeSpace, 'refuse' | 'freeBytes' | 'shortage'>;
+  /** The ReadIndex requests of clients are numbered upward from here, apart from the replica's own. */
+  readonly firstReadId: number;
+  /** Whether the log is syncing. `ReplicaServices.logIdle` follows. */
+  isLogBusy(): boolean;
+  /** Whether the leader lease allows a read without a ReadIndex round. */
+  holdsLease(): boolean;
+  /** Whether this node leads, is not transferring leadership, and has not diverged. */
+  acceptsWrites(): boolean;
+  /** The `NOT_LEADER` error, which names the leader or explains why there is none. */
+  notLeader(): KvorumError;
+}
+
+/** The notifications that a replica sends to its services. All are synchronous. */
+export interface ReplicaServices {
+  readonly ownEntries: OwnEntries;
+  /** One entry was applied, with these results for its commands. */
+  entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
+  /** The state machine has applied everything through `index`. The core does not know yet. */
+  stateAdvanced(index: LogIndex): void;
+  /** The core has been notified of what `stateAdvanced` reported. */
+  coreAdvanced(): void;
+  /** More of the applied state is in the store. */
+  storeWritten(): void;
+  /** The peer has applied the log through `index`. */
+  peerApplied(peer: NodeId, index: LogIndex): void;
+  confirmReads(reads: readonly ConfirmedRead[]): void;
+  failReads(requestIds: readonly number[]): void;
+  logIdle(): void;
+  /** This node's term as leader has ended. `dropWrites` follows. */
+  leadershipEnded(): void;
+  /** This node will not learn the outcome of the pending writes. */
+  dropWrites(): void;
+  /** Called once per heartbeat interval. */
+  tick(): void;
+  /** The state must not be read any more. May be called more than once. */
+  halt(): void;
+}

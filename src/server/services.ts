@@ -1,0 +1,121 @@
+// The services that run on one replica: requests, watches, backups and membership. The node constructs a new
+// set for each replica. This file only wires them up and routes the replica's notifications.
+
+import type { NodeId } from '../base/env.js';
+import type { CommandResult } from '../kv/commands.js';
+import type { ConfirmedRead } from '../raft/io.js';
+import type { LogIndex, Term } from '../raft/types.js';
+import type { NodeHealth } from '../wire/clients/status.js';
+import { Backups } from './backup/backups.js';
+import type { Proposals } from './front/proposals.js';
+import { RequestService } from './front/request-service.js';
+import type { Requests } from './front/requests.js';
+import { MemberChanges } from './members/member-changes.js';
+import { healthOf } from './operate/health.js';
+import { randomUint32 } from './replica/random.js';
+import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
+import { WatchHub } from './watch/hub.js';
+
+/** What watches may hold until it is read. */
+const watchesWaitingBytesMax = 64 * 1_048_576;
+
+export class Services implements ReplicaServices {
+  readonly api: RequestService;
+  readonly requests: Requests;
+  readonly ownEntries: Proposals;
+  readonly watches: WatchHub;
+  readonly backups: Backups;
+  readonly members: MemberChanges;
+  private readonly replica: ReplicaHandle;
+
+  /** `clusterName` goes into the header of backups. */
+  constructor(replica: ReplicaHandle, clusterName: string | undefined) {
+    this.replica = replica;
+    this.members = new MemberChanges(replica.context);
+    this.api = new RequestService(replica, {
+      members: (caller, frame) => this.members.request(caller, frame),
+      health: () => this.health,
+    });
+    this.requests = this.api.requests;
+    this.ownEntries = this.api.proposals;
+    this.watches = createWatches(replica);
+    this.backups = new Backups(replica.context, replica.readPoints, replica.writer, clusterName);
+  }
+
+  get health(): NodeHealth {
+    return healthOf(this.replica.context, this.replica.freeSpace, this.requests.refusedWrites);
+  }
+
+  get pendingRequests(): { readonly writes: number; readonly writeBytes: number; readonly reads: number } {
+    const { pendingCommands: writes, pendingBytes: writeBytes } = this.api.proposals;
+    return { writes, writeBytes, reads: this.api.reads.pendingReads };
+  }
+
+  entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    this.api.entryApplied(index, term, results);
+  }
+
+  stateAdvanced(index: LogIndex): void {
+    this.api.reads.reached(index);
+    this.watches.applied();
+  }
+
+  coreAdvanced(): void {
+    this.members.applied();
+  }
+
+  storeWritten(): void {
+    this.backups.written();
+  }
+
+  peerApplied(peer: NodeId, index: LogIndex): void {
+    this.members.peerApplied(peer, index);
+  }
+
+  confirmReads(reads: readonly ConfirmedRead[]): void {
+    this.api.reads.confirm(reads);
+  }
+
+  failReads(requestIds: readonly number[]): void {
+    this.api.reads.fail(requestIds);
+  }
+
+  logIdle(): void {
+    this.api.logIdle();
+  }
+
+  leadershipEnded(): void {
+    this.api.leadershipEnded();
+    this.members.leadershipEnded();
+  }
+
+  dropWrites(): void {
+    this.api.dropWrites();
+  }
+
+  tick(): void {
+    this.members.check();
+  }
+
+  halt(): void {
+    this.api.reads.halt();
+    this.watches.halt();
+    this.backups.halt();
+  }
+}
+
+function createWatches({ context, readPoints }: ReplicaHandle): WatchHub {
+  const { env, config, stateMachine, fail } = context;
+  return new WatchHub({
+    stateMachine,
+    clock: env.clock,
+    timers: env.timers,
+    sliceMs: config.sliceMs,
+    confirmMs: config.raft.electionTimeoutMsMax,
+    waitingBytesMax: watchesWaitingBytesMax,
+    report: env.report,
+    seed: randomUint32(env.entropy),
+    awaitReadPoint: (reached) => readPoints.await(reached),
+    damaged: fail,
+  });
+}
