@@ -1,4 +1,4 @@
-// What is declared once for each kind of record in a store; the registry (kinds.ts) names them all.
+// What is declared once for each kind of record in a store; the registry (record-kinds.ts) names them all.
 
 import type { ByteString } from '../../base/bytes.js';
 

@@ -1,4 +1,4 @@
-// What the folder of this node says of its cluster (formation-record.ts), for as long as the process lives:
+// What the folder of this node says of its cluster (cluster/formation-record.ts), for as long as the process lives:
 // it follows who the members are. That is for a start without a store to go by, and may be late: a full disk
 // keeps the older one until there is room. Must never say again that the node is about to join: then a log
 // that was lost would not be missed.
