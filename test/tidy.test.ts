@@ -72,7 +72,7 @@ const importTable: Readonly<Record<string, FolderRule>> = {
   },
   cli: {
     code: ['certificates', 'backup', 'server', 'client', 'sim', 'chaos'],
-    files: ['src/base/assert.ts', 'src/base/text.ts'],
+    files: ['src/base/assert.ts', 'src/base/json.ts', 'src/base/text.ts'],
     modules: ['node:*', 'commander', 'yaml'],
   },
 };

@@ -45,9 +45,10 @@ describe('an argument that starts with a hyphen', () => {
 
 describe('a bare number', () => {
   test('is milliseconds in --timeout, KVORUM_TIMEOUT and --consistency', async () => {
+    const minuteMs = 60_000;
     vi.stubEnv('KVORUM_TIMEOUT', '60000');
     expect((await parse('get', 'k', '--consistency', '250')).options).toMatchObject({
-      timeout: 60_000,
+      timeout: minuteMs,
       consistency: { maxStalenessMs: 250 },
     });
     expect((await parse('bench', '--timeout', '1500')).options['timeout']).toBe(1_500);
