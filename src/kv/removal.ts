@@ -93,7 +93,9 @@ export class Removal {
     const { slice, gone } = this;
     assert(slice !== undefined, 'nothing was gathered to be removed');
     const isEmpty = slice.superseded.length === 0 && slice.deletions.length === 0;
-    this.stored = { begun: slice.through, done: isEmpty ? slice.through : gone };
+    // A restore or an interrupted removal may have left gaps beyond this slice.
+    const begun = Math.max(this.stored.begun, slice.through);
+    this.stored = { begun, done: isEmpty ? slice.through : gone };
     const { store, stored } = this;
     return { [Symbol.iterator]: () => operationsOf(store, slice, stored) };
   }

@@ -26,3 +26,22 @@ it('a deletion that is removed leaves the later one of the same key', () => {
   remove(bench);
   expect(bench.store.records.has(tombstoneKey('a'))).toBe(false);
 });
+
+it('a slice never lowers the revision through which history may be missing', () => {
+  const bench = new Bench();
+  // The first group alone fills a slice.
+  for (let round = 0; round < 83; round++) bench.runAll(Array.from({ length: 100 }, () => put('a', '1')));
+  bench.write();
+  bench.runAll([put('a', '2'), put('a', '3')]);
+  bench.run({ kind: 'compact', revision: 8_302 });
+  bench.write();
+  const { removal } = bench.machine;
+  // As a restore leaves it: any record through the compacted revision may be missing already.
+  removal.begin({ begun: 8_302, done: 0 });
+  const begun: number[] = [];
+  while (removal.isDue && begun.length < 10) {
+    remove(bench);
+    begun.push(removal.begun);
+  }
+  expect(begun).toEqual([8_302, 8_302, 8_302]);
+});

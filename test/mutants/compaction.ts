@@ -112,4 +112,19 @@ export const compactionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'K9',
+    name: 'a slice of a removal hides the gaps in history beyond it',
+    test: {
+      file: 'test/kv/removal.test.ts',
+      name: 'a slice never lowers the revision through which history may be missing',
+    },
+    edits: [
+      {
+        file: removal,
+        find: 'const begun = Math.max(this.stored.begun, slice.through);',
+        replace: 'const begun = slice.through;',
+      },
+    ],
+  },
 ];
