@@ -17,7 +17,6 @@ import {
   visit,
   type Source,
 } from './tidy/sources.js';
-import { checkSwitches, createProgramOf, createSourceProgram } from './tidy/switches.js';
 
 /**
  * `code`, `types`: folders that may be imported whole, or for their types only; `files`: single files beyond
@@ -271,11 +270,6 @@ function repositoryPages(): Page[] {
     .map((path) => ({ path, text: readFileSync(posix.join(root, path), 'utf8') }));
 }
 
-/** Switches over a union that is not kvorum's. */
-const openSwitches = {
-  'src/server/config/cluster-file.ts': "zod's kinds of issues: what is not told apart has zod's own words",
-};
-
 describe('the repository', () => {
   const sources = repositorySources();
 
@@ -303,12 +297,6 @@ describe('the repository', () => {
 
   test('goes by events and not by the words of a log', () => {
     expect(checkLogTexts(sources)).toEqual([]);
-  });
-
-  test('decides by kinds so that a new kind does not compile', () => {
-    const nameOf = ({ fileName }: ts.SourceFile): string | undefined =>
-      fileName.startsWith(`${root}src/`) ? fileName.slice(root.length) : undefined;
-    expect(checkSwitches(createSourceProgram(root), nameOf, openSwitches)).toEqual([]);
   });
 });
 
@@ -440,37 +428,5 @@ describe('the rules find what they forbid', () => {
       'src/raft/README.md: there is no logs, which its table names',
       'src/raft/a.ts:1: there is no old.ts',
     ]);
-  });
-
-  const prelude = `
-    type Kind = 'a' | 'b' | 'c';
-    declare function assertNever(value: never): never;
-    declare function use(value?: unknown): void;
-    declare const x: { readonly kind: Kind };
-    declare const words: string;
-    declare const some: Kind | undefined;
-  `;
-  const aboutSwitches = (code: string): string[] =>
-    checkSwitches(createProgramOf('a.ts', `${prelude}\n${code}`), ({ fileName }) => fileName);
-
-  test.each([
-    ["switch (x.kind) { case 'a': use(); break; }", 'switch over x.kind'],
-    ["switch (x.kind) { case 'a': use(); break; default: use(); }", 'switch over x.kind'],
-    ["switch (some) { case 'a': use(); break; }", 'switch over some'],
-    ["if (x.kind === 'a') use(1); else if (x.kind === 'b') use(2); else use(3);", '3 branches by x.kind'],
-    ["{ if (x.kind === 'a') use(); if (x.kind === 'b') use(); if (x.kind === 'c') use(); }", '3 branches'],
-    ["use(x.kind === 'a' ? 1 : x.kind === 'b' ? 2 : 3);", '3 branches by x.kind'],
-  ])('deciding by kinds: %s', (code, words) => {
-    expect(aboutSwitches(code)).toHaveLength(1);
-    expect(aboutSwitches(code)[0]).toContain(words);
-  });
-
-  test.each([
-    "switch (x.kind) { case 'a': case 'b': case 'c': use(); break; default: assertNever(x.kind); }",
-    "switch (words) { case 'a': use(); break; default: use(); }",
-    "if (x.kind === 'a') use(1); else use(2);",
-    "if (words === 'a') use(1); else if (words === 'b') use(2); else use(3);",
-  ])('and let pass %s', (code) => {
-    expect(aboutSwitches(code)).toEqual([]);
   });
 });

@@ -56,6 +56,7 @@ export const slowFiles: readonly string[] = [
   'test/storage/wal-base.test.ts',
   'test/storage/wal-crash.test.ts',
   'test/storage/wal-damage.test.ts',
+  'test/tidy/switches.test.ts',
   'test/transport/http.test.ts',
   'test/transport/random-bytes.test.ts',
   'test/transport/tls.test.ts',

@@ -90,6 +90,7 @@ describe('parsing', () => {
       'member move',
       'upgrade',
       'raise-revision',
+      'scrub',
       'backup save',
       'export',
       'import',
