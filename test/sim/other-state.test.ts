@@ -96,14 +96,15 @@ describe('a member with another state', () => {
     if (wrong === undefined) throw new Error('there is no leader');
     stage.spoil(wrong);
     expect(stage.until(() => stage.told('damageNoted').length > 0)).toBe(true);
-    const { replica } = wrong.node as unknown as {
-      replica: { refuseWrite(command: object): unknown; raft: { state: { role: { transfer: unknown } } } };
+    const { replica, services } = wrong.node as unknown as {
+      services: { api: { refuseWrite(command: object): unknown } };
+      replica: { raft: { state: { role: { transfer: unknown } } } };
     };
     // What the core does when the other member is not there in time.
     replica.raft.state.role.transfer = undefined;
     expect(wrong.node?.raft?.role).toBe('leader');
     const operation = { kind: 'put', key: 'k', value: new Uint8Array() };
-    expect(replica.refuseWrite({ operation })).toMatchObject({ code: 'NOT_LEADER' });
+    expect(services.api.refuseWrite({ operation })).toMatchObject({ code: 'NOT_LEADER' });
   });
 });
 

@@ -77,10 +77,12 @@ describe('a leader of a cluster that may know no names', () => {
     const leader = () => world.machines.find(({ node }) => node?.raft?.role === 'leader')?.node;
     const isNewest = () => leader()?.raft?.currentTerm === leader()?.stateMachine?.appliedTerm;
     const ask = (): unknown => {
-      const { replica } = leader() as unknown as {
-        replica: { refuseWrite(command: object, caller: object): { readonly code: string } | undefined };
+      const { services } = leader() as unknown as {
+        services: {
+          api: { refuseWrite(command: object, caller: object): { readonly code: string } | undefined };
+        };
       };
-      return replica.refuseWrite({ session, operation }, caller)?.code;
+      return services.api.refuseWrite({ session, operation }, caller)?.code;
     };
     while (leader() === undefined) world.step(Infinity);
     expect(isNewest()).toBe(false);
