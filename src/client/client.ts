@@ -147,6 +147,11 @@ export class KvorumClient implements Kvorum {
     this.#timedKeys = new TimedKeys(engine, {
       grant: (ttlMs, timeLeftMs) => this.#leases.grantUnkept(ttlMs, { timeoutMs: timeLeftMs }),
       renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
+      countKeys: async (id, options) => {
+        const request = { kind: 'leases', after: id - 1, limit: 1, ...readAt(0) } as const;
+        const [first] = (await this.#ask<'leases'>(request, options)).leases;
+        return first?.leaseId === id ? first.keyCount : undefined;
+      },
     });
     this.#recipes = new Recipes(this, engine, this.#leases, timeoutMs);
   }
@@ -557,6 +562,7 @@ export class KvorumClient implements Kvorum {
     check.guardOf(options.guard);
     return {
       ttlsMs,
+      isTransaction: request.kind === 'transaction',
       timeoutMs: check.timeoutOf(options.timeoutMs, this.#timeoutMs),
       signal: check.signalOf(options.signal),
       describe: (error) => callError(error, request),

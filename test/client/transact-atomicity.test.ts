@@ -2,7 +2,7 @@
 // however long it takes.
 
 import { describe, expect, test } from 'vitest';
-import type { Kvorum, TransactionScope } from '../../src/client/index.js';
+import { KvorumError, type Kvorum, type TransactionScope } from '../../src/client/index.js';
 import { transact } from '../../src/client/transactions/transact.js';
 import { errorOf, nodes, realTime, watchUnhandled, withCluster } from '../sim/test-cluster-bench.js';
 import { Harness } from './harness.js';
@@ -160,4 +160,19 @@ test('a function that blocks the event loop beyond the deadline commits nothing'
     transact(block, engine, calls, { timeoutMs: 1_000, attemptsMax: 1, signal: undefined }),
   );
   expect([error.code, error.outcome, commits]).toEqual(['TIMEOUT', 'none', 0]);
+});
+
+test('a commit whose outcome is unknown is not retried', async () => {
+  const { engine } = new Harness();
+  engine.defer = (callback) => void setImmediate(callback);
+  let commits = 0;
+  const unused = (): Promise<never> => Promise.reject(new Error('nothing is read'));
+  const commit = (): Promise<never> => {
+    commits++;
+    return Promise.reject(new KvorumError('TIMEOUT', 'no response', { outcome: 'unknown' }));
+  };
+  const calls = { get: unused, range: unused, commit };
+  const bounds = { timeoutMs: 1_000, attemptsMax: 16, signal: undefined };
+  const error = await errorOf(transact((scope) => scope.put('a', '1'), engine, calls, bounds));
+  expect([error.code, error.outcome, commits]).toEqual(['TIMEOUT', 'unknown', 1]);
 });

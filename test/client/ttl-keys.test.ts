@@ -1,8 +1,9 @@
 // Keys with a `ttlMs`: they share few leases, never expire early, and work in every kind of transaction.
 
 import { describe, expect, test } from 'vitest';
-import type { Kvorum } from '../../src/client/index.js';
+import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { SharedLeases } from '../../src/client/leases/shared-leases.js';
+import { TimedKeys } from '../../src/client/leases/timed-keys.js';
 import { errorOf, nodes, watchUnhandled, withCluster } from '../sim/test-cluster-bench.js';
 import { Harness } from './harness.js';
 
@@ -89,6 +90,45 @@ describe('shared leases', () => {
       expect(await kv.leases()).toMatchObject([{ keys: 1 }]);
     }),
   );
+
+  test('a transaction replaces only the lease that was revoked', () =>
+    withCluster(async (kv) => {
+      const steps = [
+        { put: 'a', value: '', ttlMs: dayMs },
+        { put: 'b', value: '', ttlMs: 10 * dayMs },
+      ];
+      await kv.batch(steps);
+      const [kept, revoked] = await kv.getMany(['a', 'b']);
+      await kv.revokeLease(revoked?.leaseId ?? 0);
+      await kv.batch(steps);
+      expect((await kv.get('a'))?.leaseId).toBe(kept?.leaseId);
+      expect(await kv.leases()).toMatchObject([{ keys: 1 }, { keys: 1 }]);
+    }));
+
+  test('a batch that does not fit into a lease gets another one', () =>
+    withCluster(async (kv) => {
+      for (const name of ['a', 'b'])
+        await kv.batch(
+          Array.from({ length: 5_001 }, (_, at) => ({ put: name + at, value: '', ttlMs: dayMs })),
+        );
+      expect(await kv.leases()).toMatchObject([{ keys: 5_001 }, { keys: 5_001 }]);
+    }));
+
+  test('a lease is replaced whatever the message of the refusal', async () => {
+    let granted = 0;
+    const timedKeys = new TimedKeys(new Harness().engine, {
+      grant: () => Promise.resolve(++granted),
+      renew: () => Promise.resolve(),
+      countKeys: () => Promise.resolve(undefined),
+    });
+    const timed = { ttlsMs: [dayMs], isTransaction: true, timeoutMs: 1_000, signal: undefined };
+    const used = await timedKeys.write({ ...timed, describe: (error) => error }, (leaseOf) =>
+      leaseOf(dayMs) === 1
+        ? Promise.reject(new KvorumError('LEASE_NOT_FOUND', 'any text'))
+        : Promise.resolve(leaseOf(dayMs)),
+    );
+    expect(used).toBe(2);
+  });
 
   test('a lease that is full is replaced', () =>
     withCluster(async (kv) => {

@@ -5,6 +5,7 @@ import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
+import type { CallOptions } from '../options.js';
 import { Patience } from '../patience.js';
 import { timeLeftMs } from '../time-left.js';
 import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-leases.js';
@@ -12,6 +13,8 @@ import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-lea
 export interface TimedWrite {
   /** The TTL of each key. */
   readonly ttlsMs: readonly number[];
+  /** A transaction may use several leases, including those of its caller. */
+  readonly isTransaction: boolean;
   /** For the whole call. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -19,17 +22,26 @@ export interface TimedWrite {
   describe(error: KvorumError): KvorumError;
 }
 
+interface TimedKeysRequests extends LeaseRequests {
+  /** The number of keys of a lease; `undefined` if it has ended. */
+  countKeys(id: LeaseId, options: CallOptions): Promise<number | undefined>;
+}
+
 type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Promise<T>;
 
 /** Retries under another lease, in addition to one for each lease that the write uses. */
 const retriesMax = 10;
+/** A lease has room for this many keys, even if all have the maximum length. */
+const alwaysFittingKeys = 1_000;
 
 export class TimedKeys {
   readonly #engine: ClientEngine;
+  readonly #requests: TimedKeysRequests;
   readonly #shared: SharedLeases;
 
-  constructor(engine: ClientEngine, requests: LeaseRequests) {
+  constructor(engine: ClientEngine, requests: TimedKeysRequests) {
     this.#engine = engine;
+    this.#requests = requests;
     this.#shared = new SharedLeases(engine, requests);
   }
 
@@ -49,10 +61,11 @@ export class TimedKeys {
           if (!(await this.#ready(leases, timed, untilMs, patience))) continue;
           return await write((ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease of a TTL'), leftMs());
         } catch (error) {
-          const unusable = leases.find(({ id }) => id !== undefined && isAboutLease(error, id));
-          if (unusable !== undefined) this.#shared.discard(unusable);
+          if (!isLeaseRefusal(error) || leases.some(({ id }) => id === undefined)) throw error;
+          const unusable = timed.isTransaction ? await this.#findUnusable(leases, timed, leftMs()) : leases;
+          for (const lease of unusable) this.#shared.discard(lease);
           const mayRetry = retries++ < retriesMax + leases.length && this.#engine.nowMs() < untilMs;
-          if (unusable === undefined || !mayRetry) throw error;
+          if (unusable.length === 0 || !mayRetry) throw error;
         } finally {
           release();
         }
@@ -60,6 +73,26 @@ export class TimedKeys {
     } finally {
       patience.close();
     }
+  }
+
+  /** The leases that have ended or may be full. A refusal has no field that names its lease. */
+  async #findUnusable(
+    leases: readonly SharedLease[],
+    { ttlsMs, signal }: TimedWrite,
+    timeoutMs: number,
+  ): Promise<readonly SharedLease[]> {
+    const counts = await Promise.all(
+      leases.map(({ id }) =>
+        this.#requests
+          .countKeys(defined(id, 'the id of a lease'), { timeoutMs, signal })
+          .catch(() => undefined),
+      ),
+    );
+    return leases.filter((_, at) => {
+      const keys = counts[at];
+      // Replacing an empty lease would not help.
+      return keys === undefined || (keys > 0 && keys + ttlsMs.length > alwaysFittingKeys);
+    });
   }
 
   /** False: a lease failed in a way that another one may not, and there is time to try. */
@@ -104,10 +137,9 @@ export class TimedKeys {
   }
 }
 
-/** The protocol names the lease only in the message. A transaction may also use leases of its caller. */
-function isAboutLease(error: unknown, id: LeaseId): boolean {
-  if (!KvorumError.is(error, 'LEASE_LIMIT') && !KvorumError.is(error, 'LEASE_NOT_FOUND')) return false;
-  return error.outcome === 'none' && error.message.includes(`lease ${id} `);
+function isLeaseRefusal(error: unknown): boolean {
+  const isOfLease = KvorumError.is(error, 'LEASE_LIMIT') || KvorumError.is(error, 'LEASE_NOT_FOUND');
+  return isOfLease && error.outcome === 'none';
 }
 
 /** Whatever became of the grant, the write itself was not sent. */
