@@ -45,6 +45,22 @@ describe('a function that does not await its work', () => {
       scope.put('b', '30');
     }));
 
+  test('causes no unhandled rejection when it throws while its work goes on', () =>
+    withCluster(async (kv, cluster) => {
+      await kv.put('a', '100');
+      let hasFinished = false;
+      const refusal = new Error('insufficient funds');
+      const call = kv.transact((scope) => {
+        void add(scope, 'b', 10)
+          .then(() => add(scope, 'c', 20))
+          .then(() => (hasFinished = true));
+        throw refusal;
+      });
+      await expect(call).rejects.toBe(refusal);
+      await cluster.advance(1_000);
+      expect([hasFinished, await storedKeys(kv)]).toEqual([true, 1]);
+    }));
+
   test('causes no unhandled rejection when its read fails later', () =>
     withCluster(async (kv, cluster) => {
       await kv.get('a');

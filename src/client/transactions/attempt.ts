@@ -79,6 +79,8 @@ export class Attempt implements TransactionScope {
   private state: State = 'running';
   private pendingReads = 0;
   private isExpired = false;
+  /** The function threw during a read. That work may keep reading: nothing may be there to handle a rejection. */
+  private hasLeftoverWork = false;
   /** History was compacted beyond the revision that is read: nothing more is known of it. */
   private isOvertaken = false;
 
@@ -103,6 +105,7 @@ export class Attempt implements TransactionScope {
       result = await this.call.patience.race(Promise.resolve(fn(this)));
     } catch (error) {
       this.state = 'failed';
+      this.hasLeftoverWork = this.isReading && this.call.patience.end === undefined;
       if (isLast || !this.isOvertaken) throw error;
       return undefined;
     }
@@ -129,7 +132,7 @@ export class Attempt implements TransactionScope {
   private async track<T>(read: () => Promise<T>): Promise<T> {
     this.noteUse();
     if (this.isUnawaited) return never();
-    if (this.state === 'failed') throw this.call.patience.end ?? scopeClosedError();
+    if (this.state === 'failed' && !this.hasLeftoverWork) throw this.call.patience.end ?? scopeClosedError();
     let failure: unknown;
     this.pendingReads++;
     try {
