@@ -1,17 +1,17 @@
-// Signals of callers. One listener on each signal, however many calls it can end: a service passes one signal
-// to thousands of calls, and Node warns of more than ten listeners. What a signal's own methods throw must
-// never reach a socket's handler.
+// Connects callers' abort signals to calls. Each signal gets one listener, however many calls use it: a
+// service may pass one signal to thousands of calls, and Node warns above ten listeners. An exception from a
+// signal's own methods must never reach a socket handler.
 
 import { KvorumError } from '../base/errors.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { EngineDone, EngineRequest } from './engine/requests.js';
 
-/** What a signal ends. */
+/** An operation that a signal can cancel. */
 export interface Cancellable {
   cancel(cause?: unknown): void;
 }
 
-/** The calls that wait on one signal, and the one listener for them. Bounded by the limit of requests. */
+/** The single listener on one signal, and the calls that it cancels. Bounded by the request limit. */
 class SignalListener {
   readonly calls = new Set<Cancellable>();
   private readonly signal: AbortSignal;
@@ -31,7 +31,7 @@ class SignalListener {
     try {
       this.signal.removeEventListener('abort', this.listener);
     } catch {
-      // Nobody waits for it any more: a listener that stays does nothing.
+      // No call uses the signal any more, so a leftover listener is harmless.
     }
   }
 
@@ -53,7 +53,7 @@ export function isAborted(signal: AbortSignal | undefined): boolean {
   }
 }
 
-/** Why it was aborted, as whoever aborted it says. */
+/** The signal's abort reason, or `undefined` if reading it throws. */
 export function reasonOf(signal: AbortSignal | undefined): unknown {
   try {
     return signal?.reason;
@@ -62,7 +62,7 @@ export function reasonOf(signal: AbortSignal | undefined): unknown {
   }
 }
 
-/** From now on the signal ends the call. Throws INVALID_ARGUMENT when it cannot be listened to. */
+/** Cancels `call` when the signal aborts. Throws INVALID_ARGUMENT if no listener can be added. */
 export function listenTo(signal: AbortSignal, call: Cancellable): void {
   let listener = listeners.get(signal);
   if (listener === undefined) {
@@ -72,7 +72,7 @@ export function listenTo(signal: AbortSignal, call: Cancellable): void {
   listener.calls.add(call);
 }
 
-/** Throws INVALID_ARGUMENT when the signal cannot be listened to. */
+/** Throws INVALID_ARGUMENT if no listener can be added to the signal. */
 export function tryToListen(signal: AbortSignal | undefined): void {
   if (signal === undefined) return;
   const call = { cancel: () => undefined };
@@ -80,7 +80,7 @@ export function tryToListen(signal: AbortSignal | undefined): void {
   stopListening(signal, call);
 }
 
-/** The call has ended. */
+/** Unregisters a finished call, and removes the listener after the last one. */
 export function stopListening(signal: AbortSignal, call: Cancellable): void {
   const listener = listeners.get(signal);
   if (listener === undefined) return;
@@ -88,7 +88,10 @@ export function stopListening(signal: AbortSignal, call: Cancellable): void {
   if (listener.calls.size === 0) listener.stop();
 }
 
-/** Submits a request that the signal ends. Throws INVALID_ARGUMENT, having sent nothing, if it cannot. */
+/**
+ * Submits a request that the signal can cancel. Throws INVALID_ARGUMENT, before sending, if the signal is
+ * unusable.
+ */
 export function submitAbortable(
   engine: ClientEngine,
   request: EngineRequest,

@@ -1,6 +1,6 @@
-// Checks of what callers give, before anything is sent. Each function returns the value in the form the
-// engine takes, or throws INVALID_ARGUMENT or TOO_LARGE with the argument's name, what is allowed, and what
-// was given.
+// Validates the arguments of client calls before anything is sent. Each function returns the value in the
+// form that the engine takes, or throws INVALID_ARGUMENT or TOO_LARGE naming the argument, the allowed values
+// and the actual value.
 
 import { copyBytes, prefixEnd, toByteString, toBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
@@ -29,7 +29,7 @@ import type { TransactionFunction } from './transactions/types.js';
 
 const endpointsMax = 32;
 const endpointPattern = /^(?:(wss?):\/\/)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})\/?$/;
-/** Of a host, as a certificate and SNI can name it. */
+/** A host name or IP address, as it can appear in a certificate or in SNI. */
 const hostPattern = /^[A-Za-z0-9._:-]{1,253}$/;
 const loneSurrogate = /\p{Surrogate}/u;
 const beyondAscii = /[\x80-\uffff]/;
@@ -38,7 +38,7 @@ export function invalid(message: string, cause?: unknown): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', message, { cause });
 }
 
-/** What was given, short enough for a message. */
+/** Describes a value briefly, for an error message. */
 export function shown(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, 80));
   if (typeof value === 'function') return 'a function';
@@ -47,7 +47,7 @@ export function shown(value: unknown): string {
   return isArray(value) ? 'an array' : 'an object';
 }
 
-/** A proxy that was revoked is no array, and asking it must not throw. */
+/** Like `Array.isArray`, but returns false for a revoked proxy instead of throwing. */
 export function isArray(value: unknown): value is unknown[] {
   try {
     return Array.isArray(value);
@@ -63,7 +63,7 @@ function unreadable(name: string, cause: unknown): KvorumError {
   );
 }
 
-/** Looks into what a caller gave: getters and proxies may throw anything. */
+/** Runs `read` on a caller's object. An exception from a getter or proxy becomes INVALID_ARGUMENT. */
 export function look<T>(name: string, read: () => T): T {
   try {
     return read();
@@ -72,13 +72,13 @@ export function look<T>(name: string, read: () => T): T {
   }
 }
 
-/** The options of a call that was given none. */
+/** The default for an omitted options argument. */
 export const noOptions = Object.freeze({});
 
 /**
- * The options as they are now, each read once: what is checked is what is used. Refuses what is not an
- * object, and every name that is no option of `call`: a misspelt condition must not become a write without
- * one. A known name without a value is as good as none.
+ * Copies the options, reading each once, so that the validated value is the one that is used. Rejects
+ * non-objects and unknown names: a misspelled condition must not become an unconditional write. An option
+ * that is `undefined` counts as absent.
  */
 export function optionsOf<Options extends object>(options: Options, call: keyof typeof optionNames): Options {
   if (options === noOptions) return options;
@@ -93,8 +93,7 @@ export function optionsOf<Options extends object>(options: Options, call: keyof 
 }
 
 /**
- * The known fields of an object, inherited ones too; `undefined` for those that it has not. An own field of
- * another name is refused.
+ * Copies the known fields of an object, including inherited ones. Rejects an own field with any other name.
  */
 export function fieldsOf<Fields extends object>(
   given: Fields,
@@ -102,7 +101,7 @@ export function fieldsOf<Fields extends object>(
   what: string,
   refuse: (name: string) => KvorumError,
 ): Fields {
-  // Only those that are given, mostly one or two: each field costs as much as a check.
+  // Copy only the fields that are set, usually one or two: adding a field costs as much as validating it.
   const fields: Record<string, unknown> = {};
   let looksAt = what;
   let ownFields = 0;
@@ -132,7 +131,10 @@ export function fieldsOf<Fields extends object>(
   return fields as Fields;
 }
 
-/** A plain object of whatever realm, or one that inherits fields: a forgotten `await` is neither. */
+/**
+ * True for a plain object of any realm, or one that inherits a known field. A promise (a forgotten `await`)
+ * is neither.
+ */
 function mayHaveFields(given: object, known: readonly string[]): boolean {
   const prototype = Object.getPrototypeOf(given) as object | null;
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return true;
@@ -145,7 +147,7 @@ function bytesOf(value: unknown, name: string): Uint8Array {
     if (!loneSurrogate.test(value)) return toBytes(value);
     throw invalid(`${name} contains half of a surrogate pair, which UTF-8 cannot carry; give bytes instead`);
   }
-  // A proxy of bytes is an instance of Uint8Array as well, and has none.
+  // Not `instanceof`: a proxy of a Uint8Array passes that test but has no bytes.
   if (ArrayBuffer.isView(value)) {
     try {
       return viewedBytes(value);
@@ -158,21 +160,21 @@ function bytesOf(value: unknown, name: string): Uint8Array {
 
 const typedArrayValues = Uint8Array.prototype.values;
 
-/** The bytes of a view of whatever kind and realm. Throws when its memory was given away or cut off. */
+/** The bytes of a view of any kind and realm. Throws if its buffer was detached or shrunk. */
 function viewedBytes(view: ArrayBufferView): Uint8Array {
   const { byteLength } = view;
   if (byteLength > 0 && view instanceof Uint8Array && !Object.hasOwn(view, 'length')) return view;
-  // Such a view looks empty, but cannot be walked over.
+  // A detached view looks empty, but iterating over it throws.
   if (byteLength === 0 && !(view instanceof DataView)) typedArrayValues.call(view);
   return new Uint8Array(view.buffer, view.byteOffset, byteLength);
 }
 
-/** Whether a call was given one key, and not a range of them. */
+/** Whether an argument is a single key rather than a range. */
 export function isKey(value: unknown): value is BytesLike {
   return typeof value === 'string' || ArrayBuffer.isView(value);
 }
 
-/** A key of 1 .. 4,096 bytes. */
+/** Validates a key of 1 to 4,096 bytes. */
 export function keyOf(value: unknown, name = 'key'): ByteString {
   const key = boundOf(value, name);
   if (key.length === 0)
@@ -180,9 +182,9 @@ export function keyOf(value: unknown, name = 'key'): ByteString {
   return key;
 }
 
-/** One end of a range, or a prefix: may be empty. */
+/** Validates a range bound or a prefix, which may be empty. */
 export function boundOf(value: unknown, name: string): ByteString {
-  // Most keys are such text, whose characters are its bytes.
+  // Fast path: most keys are ASCII text, which is already a byte string.
   const bytes = typeof value === 'string' && !beyondAscii.test(value) ? value : bytesOf(value, name);
   const { keyBytesMax } = storeLimits;
   if (bytes.length <= keyBytesMax) return typeof bytes === 'string' ? bytes : toByteString(bytes);
@@ -192,8 +194,8 @@ export function boundOf(value: unknown, name: string): ByteString {
 }
 
 /**
- * The value's bytes, as they are now: the caller may change its array afterwards, the write must not. Not
- * in Buffer's shared pool, which the caller reaches through the `buffer` of any small Buffer.
+ * Validates and copies a value, because the caller may change its array after the call. The copy is outside
+ * Buffer's shared pool, which the caller can reach through the `buffer` of any small Buffer.
  */
 export function valueOf(value: unknown, name = 'value'): Uint8Array {
   const bytes = bytesOf(value, name);
@@ -203,12 +205,11 @@ export function valueOf(value: unknown, name = 'value'): Uint8Array {
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax: valueBytesMax } });
 }
 
-/** Whether a put is more than one write as it is. */
+/** Whether a put has options that rule out the fast path of one plain write. */
 export function asksForMore({ previous, lease, ttlMs, guard }: PutOptions): boolean {
   return previous !== undefined || lease !== undefined || ttlMs !== undefined || guard !== undefined;
 }
 
-/** The function of an update. */
 export function updateFunctionOf(value: unknown): UpdateFunction {
   if (typeof value === 'function') return value as UpdateFunction;
   throw invalid(`update takes a function from the entry to the new value, not ${shown(value)}`);
@@ -223,17 +224,17 @@ export function registerFunctionOf(value: unknown): RegisterFunction {
   return functionOf(value, 'keep') as RegisterFunction;
 }
 
-/** A function that `call` runs. */
+/** Validates a callback argument of `call`. */
 export function functionOf(value: unknown, call: string): (...given: never[]) => unknown {
   if (typeof value === 'function') return value as () => unknown;
   throw invalid(`${call} takes a function, not ${shown(value)}`);
 }
 
-/** What such a function gave: the value's bytes, or `undefined` to leave the key as it is. */
+/** Validates the result of an update function: the new value, or `undefined` to leave the key unchanged. */
 export function updatedOf(value: unknown): Uint8Array | undefined {
   if (value === undefined) return undefined;
   if (!(value instanceof Promise)) return valueOf(value);
-  // Nobody else will listen to it.
+  // Prevents an unhandled rejection.
   value.catch(() => undefined);
   throw invalid(
     `the function of an update must give the value itself, not a promise: do before the update what takes ` +
@@ -241,14 +242,14 @@ export function updatedOf(value: unknown): Uint8Array | undefined {
   );
 }
 
-/** True or false; `undefined` is false. */
+/** Validates a boolean option that defaults to false. */
 export function flagOf(value: unknown, name: string): boolean {
   if (value === undefined) return false;
   if (typeof value === 'boolean') return value;
   throw invalid(`${name} must be a boolean, not ${shown(value)}`);
 }
 
-/** An AbortSignal of whatever realm or library; how it behaves later is `abort-signals`' matter. */
+/** Accepts an AbortSignal of any realm or library. `abort-signals.ts` handles one that misbehaves later. */
 export function signalOf(value: unknown): AbortSignal | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'object' && value !== null && look('signal', () => isSignal(value))) {
@@ -265,24 +266,24 @@ function isSignal(value: object): boolean {
   return listens && typeof aborted === 'boolean';
 }
 
-/** The id of a member, or what a node is to be called. */
+/** Validates a member id or node name. */
 export function nodeIdOf(value: unknown): string {
   if (typeof value === 'string' && isNodeId(value)) return value;
   throw invalid(`the id of a node must be ${nodeIdRule}, not ${shown(value)}`);
 }
 
-/** host:port. */
+/** Validates an address and returns it as `host:port`. */
 export function addressOf(value: unknown): string {
   return endpointOf(value, 'address').address;
 }
 
-/** A revision of at least `min`. */
+/** Validates a revision of at least `min`. */
 export function revisionOf(value: unknown, name: string, min: number): Revision {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value;
   throw invalid(`${name} must be an integer of at least ${min}, not ${shown(value)}`);
 }
 
-/** A moment, by the clock of the wall: whole milliseconds since 1970. */
+/** Converts a Date or a Unix time in milliseconds to whole milliseconds. */
 export function dateOf(value: unknown): number {
   const timeMs: unknown = typeof value === 'object' ? look('date', () => timeOf(value)) : value;
   if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= 8.64e15) return Math.floor(timeMs);
@@ -293,7 +294,7 @@ function timeOf(value: object | null): unknown {
   return value instanceof Date ? value.getTime() : undefined;
 }
 
-/** A format level, as the wire carries one. */
+/** Validates a format level against the range that the protocol can carry. */
 export function formatLevelOf(level: unknown): number {
   const { formatLevelMax } = fieldLimits;
   if (typeof level === 'number' && Number.isSafeInteger(level) && level >= 1 && level <= formatLevelMax) {
@@ -314,7 +315,9 @@ export function conditionOf(options: {
   return { kind: 'modRevision', revision: revisionOf(ifRevision, 'ifRevision', 0) };
 }
 
-/** The range of a prefix, of start and end, or, with neither, of the whole store. */
+/**
+ * Converts `prefix`, or `start` and `end`, to a key range. With none of them, the range is the whole store.
+ */
 export function rangeOf(selection: RangeSelection): { start: ByteString; end: ByteString | undefined } {
   const { prefix, start, end } = selection;
   if (prefix !== undefined) {
@@ -332,8 +335,8 @@ export function rangeOf(selection: RangeSelection): { start: ByteString; end: By
 }
 
 /**
- * What a delete of several keys selects. To delete everything it must be said: `{ start: '' }`; and a field
- * that is misspelt must not make the range larger.
+ * Validates the range of a delete. Deleting every key must be explicit, `{ start: '' }`, and a misspelled
+ * field must not widen the range.
  */
 export function deletionOf(given: RangeSelection): { start: ByteString; end: ByteString | undefined } {
   if (given === null || typeof given !== 'object' || isArray(given)) {
@@ -352,14 +355,14 @@ export function deletionOf(given: RangeSelection): { start: ByteString; end: Byt
   throw invalid("prefix must not be empty; to delete every key give { start: '' }");
 }
 
-/** How often a function is run at most. */
+/** Validates `attemptsMax`, the maximum number of runs of a transaction function. */
 export function attemptsOf(value: unknown): number {
   if (value === undefined) return 16;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
   throw invalid(`attemptsMax must be an integer 1 .. 1000, not ${shown(value)}`);
 }
 
-/** How many changes of a key are told at most. */
+/** Validates the maximum number of changes that a call returns. */
 export function changesLimitOf(value: unknown, otherwise: number): number {
   const { pageRecordsMax } = wireLimits;
   if (value === undefined) return otherwise;
@@ -396,20 +399,22 @@ export function readFromOf(value: unknown): 'leader' | 'nearest' {
   throw invalid(`readFrom must be 'leader' or 'nearest', not ${shown(value)}`);
 }
 
-/** 1 .. 2^31-1 milliseconds; `fallback` when none is given. */
+/** Validates a timeout of 1 to 2^31-1 ms. Returns `fallback` if it is absent. */
 export function timeoutOf(value: unknown, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && value >= 1 && Math.floor(value) <= timeoutMsMax) return Math.floor(value);
   throw invalid(`timeoutMs must be 1 .. ${timeoutMsMax}, not ${shown(value)}`);
 }
 
-/** `endpoints`: as host:port, each once. `isSecure`: all nodes are dialed with TLS. */
+/** `endpoints` are distinct `host:port` addresses. `isSecure` means that all connections use TLS. */
 interface Endpoints {
   readonly endpoints: readonly string[];
   readonly isSecure: boolean;
 }
 
-/** One client dials all nodes in the same way. `hasTls`: it was told how to do it with TLS. */
+/**
+ * Validates the endpoints. A client uses TLS for all nodes or for none. `hasTls`: the `tls` option is set.
+ */
 export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
   const given = isArray(value) ? look('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
   if (given === undefined || given.length === 0 || given.length > endpointsMax) {
@@ -427,12 +432,12 @@ export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
 }
 
 /**
- * What `tls` says, read once. Whether certificates and keys are any good is found out where they are used.
+ * Copies the `tls` option and validates its shape. Certificates and keys are verified where they are loaded.
  */
 export function tlsOf(value: unknown): GivenTls {
   const fields = tlsNames.join(', ');
   if (typeof value !== 'object' || value === null || isArray(value) || ArrayBuffer.isView(value)) {
-    // A text may be a key.
+    // Never print the string: it may be a private key.
     const what = typeof value === 'string' ? 'text' : shown(value);
     throw invalid(`tls must be an object of ${fields}, or a function that gives one, not ${what}`);
   }
@@ -463,7 +468,7 @@ function pemOf(value: unknown, option: string): GivenPem | undefined {
   return { option, text, isPath: typeof value === 'string' && !text.includes('-----BEGIN') };
 }
 
-/** The limits as they are now. What is in them is checked where they are known. */
+/** Copies the `limits` option. `resolveLimits` validates its fields. */
 export function limitsOf(value: unknown): Partial<ClientLimits> | undefined {
   if (typeof value !== 'object' || value === null || isArray(value)) return value as undefined;
   return look('limits', () => {
@@ -486,7 +491,7 @@ function endpointOf(
   );
 }
 
-/** The time of a lease, or of a key under one. */
+/** Validates the TTL of a lease or a key. */
 export function ttlOf(value: unknown, name = 'ttlMs'): number {
   const { leaseTtlMsMin, leaseTtlMsMax } = storeLimits;
   const isInteger = typeof value === 'number' && Number.isSafeInteger(value);
@@ -495,7 +500,7 @@ export function ttlOf(value: unknown, name = 'ttlMs'): number {
   throw invalid(`${name} must be an integer of milliseconds, ${bounds}, not ${shown(value)}`);
 }
 
-/** The id of a lease, given itself or with the lease that has it. */
+/** Returns the lease id from a lease object or an id. */
 export function leaseIdOf(value: unknown, name = 'lease'): LeaseId | undefined {
   if (value === undefined) return undefined;
   const id =
@@ -510,7 +515,10 @@ export function givenLeaseOf(value: unknown): LeaseId {
   return id;
 }
 
-/** A lease that this client keeps: its time is known here. */
+/**
+ * Validates a lease object of this client. An id is not enough, because the caller needs the lease's TTL
+ * state.
+ */
 export function ownLeaseOf(value: unknown): LeaseState {
   if (typeof value === 'object' && value !== null && look('lease', () => 'isAlive' in value)) {
     givenLeaseOf(value);
@@ -519,7 +527,7 @@ export function ownLeaseOf(value: unknown): LeaseState {
   throw invalid(`lease must be what kv.lease gives, not ${shown(value)}`);
 }
 
-/** The lock that guards a write. */
+/** Validates the `guard` option: the lock that a write is conditional on. */
 export function guardOf(value: unknown): Guard | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'object' && value !== null) {
@@ -539,7 +547,7 @@ function partsOf(guard: object): { readonly key: unknown; readonly token: unknow
   return { key, token };
 }
 
-/** What a lock or an election is called: behind it its keys have the id of a lease. */
+/** Validates the name of a lock or election. Its keys append a lease id, which must fit too. */
 export function lockNameOf(value: unknown): string {
   if (typeof value !== 'string') throw invalid(`the name must be text, not ${shown(value)}`);
   const bytes = keyOf(value, 'the name').length;
@@ -553,7 +561,7 @@ export function lockNameOf(value: unknown): string {
 /** A slash and the hexadecimal digits of 2^53-1. */
 const lockSuffixBytesMax = 15;
 
-/** How long is waited for a lock; `undefined`: for as long as it takes. */
+/** Validates `waitMs`. `undefined` means no limit. */
 export function waitOf(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 && value <= timeoutMsMax)
@@ -561,7 +569,7 @@ export function waitOf(value: unknown): number | undefined {
   throw invalid(`waitMs must be an integer 0 .. ${timeoutMsMax}, not ${shown(value)}`);
 }
 
-/** Who may hold a lock at the same time. */
+/** Converts the `shared` and `places` options to a lock mode. */
 export function lockModeOf(shared: unknown, places: unknown): 'exclusive' | 'shared' | `places ${number}` {
   const isShared = flagOf(shared, 'shared');
   if (places === undefined || places === 1) return isShared ? 'shared' : 'exclusive';
@@ -572,13 +580,13 @@ export function lockModeOf(shared: unknown, places: unknown): 'exclusive' | 'sha
   throw invalid(`places must be an integer 1 .. 1000, not ${shown(places)}`);
 }
 
-/** How many must come to a barrier. */
+/** Validates the number of participants of a barrier. */
 export function partiesOf(value: unknown): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
   throw invalid(`parties must be an integer 1 .. 1000, not ${shown(value)}`);
 }
 
-/** What a queue is called: behind it stand its items and who works on them. */
+/** Validates the name of a queue. The keys of its items and claims append a suffix, which must fit too. */
 export function queueNameOf(value: unknown): string {
   const name = lockNameOf(value);
   const bytesMax = storeLimits.keyBytesMax - queueSuffixBytesMax;
@@ -589,5 +597,5 @@ export function queueNameOf(value: unknown): string {
   });
 }
 
-/** `/claims/` and a stamp. */
+/** `/claims/` and the 20 digits of a stamped key. */
 const queueSuffixBytesMax = 28;

@@ -1,6 +1,5 @@
-// The errors of calls as their callers see them. Each is made after the public method has awaited the
-// engine's answer: only then does the stack lead to the line that made the call, and a call that succeeds
-// pays nothing for it.
+// Builds the errors that client calls throw. Each is created after the public method has awaited the engine's
+// response, so that its stack trace leads to the caller and a successful call pays nothing for it.
 
 import { fromByteString, type ByteString } from '../base/bytes.js';
 import { isErrorCode, KvorumError } from '../base/errors.js';
@@ -19,14 +18,14 @@ interface Asked {
   readonly end?: string;
 }
 
-/** Characters of a key in `details`. */
+/** The maximum length of a key in `details`. */
 const shownKeyCharactersMax = 100;
 const unprintable = /[\p{C}\p{Z}\\"]/gu;
 const decoder = new TextDecoder();
 
 /**
- * A key as one short printable word: what a terminal or a log could take for something else is escaped as in
- * JSON, what is too long ends in an ellipsis.
+ * Formats a key for a message. Characters that could confuse a terminal or log are escaped as in JSON, and a
+ * long key is truncated with an ellipsis.
  */
 export function shownKey(key: ByteString): string {
   const text = decoder.decode(fromByteString(key.slice(0, 4 * shownKeyCharactersMax)));
@@ -36,23 +35,25 @@ export function shownKey(key: ByteString): string {
   );
 }
 
-/** The error of a request that failed in the engine or at a node. `call`: where its kind does not tell it. */
+/**
+ * The error for a request that failed in the engine or on a node. `call` overrides the name of the operation.
+ */
 export function callError(error: KvorumError, request: EngineRequest, call?: string): KvorumError {
   const asked = whatOf(request);
   return errorAbout(call === undefined ? asked : { ...asked, operation: call }, error);
 }
 
-/** The error of an update, whichever of its requests it comes from. */
+/** The error for an update, whether its read or its write failed. */
 export function updateError(error: KvorumError, key: ByteString): KvorumError {
   return errorOfKey('update', key, error);
 }
 
-/** An error that is about what a key holds, or shall hold. */
+/** Adds the operation and the key to an error's message and details. */
 export function errorOfKey(operation: string, key: ByteString, error: KvorumError): KvorumError {
   return errorAbout({ operation, key: shownKey(key) }, error);
 }
 
-/** The write took effect, and what was there before could not be read. */
+/** The error for a write that was applied but whose previous entry could not be read. */
 export function previousError(
   error: KvorumError,
   operation: ClientOperation,
@@ -73,12 +74,12 @@ function errorAbout(what: Asked, error: KvorumError): KvorumError {
     details,
     cause,
   });
-  // Of a newer node: kept as it came.
+  // Preserve an unknown code from a newer node.
   if (!known) Object.defineProperty(made, 'code', { value: code, enumerable: true });
   return withCodeInStack(made);
 }
 
-/** Why no leader could be reached by `connect`. `seen`: what became of each endpoint. */
+/** The error for a `connect` that reached no leader. `seen` describes the state of each endpoint. */
 export function connectError(
   failure: KvorumError,
   timeoutMs: number,
@@ -102,7 +103,7 @@ export function connectError(
   return withCodeInStack(new KvorumError('UNAVAILABLE', message, { details, cause: failure }));
 }
 
-/** The error of a write whose condition did not hold. */
+/** The error for a write whose condition did not hold. */
 export function conflictError(operation: ClientOperation, answer: WriteAnswer): ConflictError {
   const current = answer.current === undefined ? undefined : new Entry(answer.current);
   const wanted = operationRule(operation).condition(operation)?.revision;
@@ -114,7 +115,10 @@ export function conflictError(operation: ClientOperation, answer: WriteAnswer): 
   return withCodeInStack(new ConflictError(message, current, { details }));
 }
 
-/** Called where the answer was awaited, so that the error's stack leads to the caller. */
+/**
+ * Returns the response or throws its error. Call it right after the `await`, so that the stack leads to the
+ * caller.
+ */
 export function answered<Answer extends EngineResult>(
   answer: Answer | KvorumError,
   request: EngineRequest,
@@ -123,26 +127,26 @@ export function answered<Answer extends EngineResult>(
   return answer;
 }
 
-/** As `answered`; a condition that did not hold is an error too. */
+/** Like `answered`, but also throws if the write's condition did not hold. */
 export function written(given: WriteAnswer | KvorumError, request: EngineWrite): WriteAnswer {
   const answer = answered(given, request);
   if (answer.code === 'OK') return answer;
   throw conflictError(request.operation, answer);
 }
 
-/** Begins with the call and its key, for logs that keep nothing but messages. */
+/** Prefixes a message with the operation and key, for logs that record only messages. */
 function sentenceOf({ operation, key }: Asked, message: string): string {
   return `${operation}${key === undefined ? '' : ` ${key}`}: ${message}`;
 }
 
-/** Where a call has another name than what it asks. */
+/** The public method names of request kinds, where they differ. */
 const callNames = new Map<string, string>([
   ['deleteRange', 'delete'],
   ['changes', 'diff'],
   ['changeMember', 'members'],
 ]);
 
-/** What was asked, for `details`. */
+/** The operation and keys of a request, for `details`. */
 function whatOf(request: EngineRequest): Asked {
   const asked = request.kind === 'write' ? request.operation : request;
   const operation = callNames.get(asked.kind) ?? asked.kind;
@@ -152,7 +156,9 @@ function whatOf(request: EngineRequest): Asked {
   return { operation, start: shownKey(start), ...(end === undefined ? {} : { end: shownKey(end) }) };
 }
 
-/** `structuredClone` keeps of an error its message, stack and cause alone: the stack begins with the code. */
+/**
+ * Puts the code into the stack, because `structuredClone` preserves only an error's message, stack and cause.
+ */
 function withCodeInStack<Made extends KvorumError>(error: Made): Made {
   const { stack, name, code } = error;
   if (stack?.startsWith(name) === true) error.stack = `${name} [${code}]${stack.slice(name.length)}`;

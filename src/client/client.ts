@@ -1,6 +1,5 @@
-// The client of a kvorum cluster: promises around the engine. Arguments are checked here before anything is
-// sent; leader changes, retries and deadlines are the engine's matter. What each call promises stands at the
-// interfaces in `kvorum`. Source: design, "The client library".
+// Implements the `Kvorum` interface as promises over the engine. It validates arguments before anything is
+// sent; the engine handles leader changes, retries and deadlines. The methods are documented in `kvorum.ts`.
 
 import { defined } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
@@ -113,10 +112,10 @@ export class KvorumClient implements Kvorum {
   #closed: Promise<void> | undefined;
 
   /**
-   * Takes over an engine that was started; `release` frees what lies below it and is called once the engine
-   * is closed.
+   * Takes ownership of a started engine. `release` frees the transport and is called after the engine has
+   * closed.
    *
-   * @internal Use `connect`. Published, it would bring the types of the whole engine with it.
+   * @internal Use `connect`. A public constructor would expose the types of the whole engine.
    */
   constructor(engine: ClientEngine, timeoutMs: number, release: (done: () => void) => void) {
     this.#engine = engine;
@@ -162,7 +161,7 @@ export class KvorumClient implements Kvorum {
     const plain = { kind: 'put', key: check.keyOf(key), value: check.valueOf(value) } as const;
     const operation = condition === undefined ? plain : { ...plain, condition };
     if (check.asksForMore(given)) return this.#putWith(operation, given);
-    // As `#write` does, without a promise in between.
+    // `#write`, inlined to save a promise.
     const request = { kind: 'write', operation } as const;
     const { revision } = written(await this.#call<'write'>(request, given), request);
     return { revision };
@@ -465,7 +464,7 @@ export class KvorumClient implements Kvorum {
     check.timeoutOf(given.timeoutMs, this.#timeoutMs);
     const signal = check.signalOf(given.signal);
     const whole = check.rangeOf(given);
-    // Where nothing is left the cluster is asked all the same: for the revision.
+    // Even an empty remainder is sent to the cluster, to get the revision.
     const rest =
       given.after === undefined
         ? whole
@@ -486,7 +485,7 @@ export class KvorumClient implements Kvorum {
   async status(options: CallOptions = check.noOptions): Promise<ClusterStatus> {
     const given = check.optionsOf(options, 'status');
     const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
-    // A node that cannot be asked is no error, but this would be one of every node.
+    // Check the signal first: otherwise an unusable signal would make every node look unreachable.
     tryToListen(check.signalOf(given.signal));
     return readStatus(this.#engine, timeoutMs, (request, timeLeftMs) =>
       this.#ask<'status'>(request, { ...given, timeoutMs: timeLeftMs }),
@@ -515,7 +514,7 @@ export class KvorumClient implements Kvorum {
 
   on<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): this {
     this.#listeners.add(name, listener);
-    // Until somebody listens, the engine tells nothing and spends nothing on it.
+    // The engine produces no events, and spends nothing on them, until the first listener is added.
     this.#engine.report ??= (event) => this.#listeners.tell(event);
     return this;
   }
@@ -621,7 +620,7 @@ export class KvorumClient implements Kvorum {
     return answered(await this.#callGuarded<'transaction'>(request, guard, options), request);
   }
 
-  /** As `#call`; when the lock is lost it says who has it. */
+  /** Like `#call`, but a GUARD_FAILED error also names the current holder of the lock. */
   async #callGuarded<Kind extends 'write' | 'transaction'>(
     request: EngineRequest & { readonly kind: Kind },
     guard: Guard,
@@ -640,7 +639,9 @@ export class KvorumClient implements Kvorum {
     return answered(await this.#call<Kind>(request, options), request);
   }
 
-  /** Resolves with the error of the call too: whoever awaits it makes the one that the caller sees. */
+  /**
+   * Never rejects. It resolves with the error, and the awaiting method builds the one that the caller sees.
+   */
   #call<Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
     options: CallOptions,

@@ -1,6 +1,5 @@
-// Makes a client over real sockets, clocks and entropy, and waits until the cluster has answered. The only
-// place of the client that knows of the real world besides its network; what runs in the simulator never
-// imports it. Must leave nothing running when it fails.
+// Creates a client with real sockets, clocks and randomness, and waits until the cluster responds. Code that
+// runs in the simulator never imports this file. A failed `connect` must leave nothing running.
 
 import { randomBytes } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
@@ -27,7 +26,7 @@ import { CredentialSource, readCredentials, type TlsCredentials } from './links/
 import { WebSocketClient } from './links/web-socket-client.js';
 import type { ConnectOptions } from './options.js';
 
-/** What only a leader that a majority follows can answer. Whether there is such a key does not matter. */
+/** A read that only a leader with a quorum can serve. Whether the key exists does not matter. */
 const leaderProbe: EngineGet = {
   kind: 'get',
   key: '\0',
@@ -38,17 +37,22 @@ const leaderProbe: EngineGet = {
 };
 
 /**
- * A client of the cluster that `endpoints` belong to. Resolves once a leader with a majority has answered, or
- * at once with `lazy`. Rejects with INVALID_ARGUMENT, with CONFIG for certificates and keys that cannot be
- * used, with DENIED when nodes let this client in no more, with ABORTED, or with UNAVAILABLE, saying what
- * became of each address: after `timeoutMs`, or as soon as it has refused the certificates of all endpoints.
+ * Connects to a cluster. Resolves once a leader with a quorum has responded, or immediately with `lazy`.
  *
- * Without `endpoints` it reads KVORUM_ENDPOINTS, and without `tls` then also KVORUM_CA, KVORUM_CERT,
+ * Without `endpoints` it reads KVORUM_ENDPOINTS and, unless `tls` is set, also KVORUM_CA, KVORUM_CERT,
  * KVORUM_CERT_KEY and KVORUM_KEY_PASSPHRASE. An empty variable counts as unset.
  *
+ * Fails with INVALID_ARGUMENT or ABORTED; with CONFIG for unusable certificates or keys; with DENIED if the
+ * nodes deny this client access; and with UNAVAILABLE after `timeoutMs`, or as soon as the certificates of
+ * all endpoints have been rejected. An UNAVAILABLE error reports the state of each endpoint.
+ *
  * @example
+ * ```ts
+ * import { connect } from 'kvorum';
+ *
  * await using kv = await connect({ endpoints: ['127.0.0.1:7401'] });
  * await using fromEnvironment = await connect();
+ * ```
  */
 export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
   const given = withEnvironment(check.optionsOf(options, 'connect'), process.env);
@@ -64,7 +68,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const credentials = isSecure ? await credentialsOf(given.tls, timeoutMs, signal) : undefined;
   const { onEnded, distrust } = watchTrust(endpoints);
   const network = new WebSocketClient({
-    // The engine stops before; this is what a single large message may add.
+    // The engine stops sending at its own limit. The factor leaves space for one large message on top.
     bufferedBytesMax: 2 * limits.connectionBufferBytesMax,
     holdsProcess: !allowExitOnIdle,
     credentials,
@@ -87,8 +91,8 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
 }
 
 /**
- * `distrust` resolves once every endpoint has shown a certificate that is not believed: waiting mends nothing
- * then. One that does not answer may still be a good one.
+ * `distrust` resolves once every endpoint has presented an untrusted certificate, since waiting cannot help
+ * then. An endpoint that has not responded may still be trustworthy.
  */
 function watchTrust(endpoints: readonly string[]): {
   readonly onEnded: (address: string, isDistrusted: boolean) => void;
@@ -106,7 +110,10 @@ function watchTrust(endpoints: readonly string[]): {
   return { onEnded, distrust };
 }
 
-/** What all nodes are dialed with. Gives up with `connect`: a function of the caller may never answer. */
+/**
+ * Loads the TLS credentials for all connections. Bounded by the timeout and signal, since a `tls` function
+ * may hang.
+ */
 async function credentialsOf(
   tls: ConnectOptions['tls'],
   timeoutMs: number,
@@ -150,7 +157,7 @@ async function inTime<T>(answer: Promise<T>, timeoutMs: number, signal: AbortSig
   }
 }
 
-/** Resolves with why it could not be reached. */
+/** Resolves with `undefined` once a leader has responded, or with the error. */
 function reachLeader(
   engine: ClientEngine,
   timeoutMs: number,

@@ -1,6 +1,6 @@
-// Deletes a range that one command may not touch as a whole: finds the next keys, deletes the range up to the
-// last of them, and goes on behind it. Each part is atomic, the whole is not, and says so when it fails in
-// between.
+// Deletes a range that is too large for one command, by repeatedly listing the next keys and deleting up to
+// the last of them. Each part is atomic but the whole is not, so a failure midway reports how many keys were
+// deleted.
 
 import type { ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
@@ -11,16 +11,18 @@ import { nextKey } from './key-order.js';
 import type { EngineRange } from './engine/requests.js';
 
 export interface DeleteSteps {
-  /** The clock that `timeoutMs` is counted in. */
+  /** The clock for `timeoutMs`. */
   nowMs(): number;
   write(operation: DeleteRangeOperation, timeoutMs: number): Promise<WriteAnswer>;
   readPage(page: EngineRange, timeoutMs: number): Promise<RangeAnswer>;
 }
 
-/** Keys of the first part; fewer when they are too large together. Half of what a command may touch. */
+/**
+ * The initial number of keys per part: half of what one command may touch. It shrinks if a part is too large.
+ */
 const partKeysMax = 5_000;
 
-/** Deletes `range` within `timeoutMs`, at once when the cluster takes it, otherwise in parts. */
+/** Deletes `range` within `timeoutMs`: in one command if the cluster accepts that, otherwise in parts. */
 export async function deleteInParts(
   range: { readonly start: ByteString; readonly end: ByteString | undefined },
   timeoutMs: number,
@@ -66,7 +68,7 @@ export async function deleteInParts(
   }
 }
 
-/** `undefined`: too large again. */
+/** Returns `undefined` if this part is also too large. */
 async function deletePart(
   operation: DeleteRangeOperation,
   timeoutMs: number,

@@ -1,6 +1,5 @@
-// One version of one key, as the client hands it out. Its bytes are its own: keeping an entry keeps no
-// message alive, and nobody else changes them. Keys are bytes, not text, because not every key is text:
-// `keyText` is for those that are.
+// `Entry`, one version of one key as the client returns it. An entry owns a copy of its bytes, so holding it
+// does not retain the network message and no other code can change them.
 
 import { asBuffer, copyBytes, fromByteString, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
@@ -9,20 +8,20 @@ import { printableBytes } from './printable.js';
 
 const beyondAscii = /[\x80-\xff]/;
 
-/** Characters of a value that are shown when an entry is printed. */
+/** The maximum number of characters of a value that `console.log` prints. */
 const shownCharactersMax = 200;
 
 export class Entry {
   readonly value: Uint8Array;
-  /** Revision of the put that brought the key into being. */
+  /** The revision of the put that created the key. */
   readonly createRevision: Revision;
-  /** Revision of this version; give it to `ifRevision`. */
+  /** The revision of the last write. Pass it as `ifRevision` for a compare-and-swap. */
   readonly modRevision: Revision;
-  /** 1 for the put that created the key, one more with each put since. */
+  /** 1 when the key is created, incremented by each later put. */
   readonly version: number;
-  /** 0: no lease. */
+  /** The id of the lease that the key is attached to, or 0. */
   readonly leaseId: number;
-  /** The key as UTF-8 text; for keys that were given as strings. Bytes that are not UTF-8 become U+FFFD. */
+  /** The key decoded as UTF-8. Invalid bytes become U+FFFD; use `key` for binary keys. */
   readonly keyText: string;
   readonly #key: ByteString;
 
@@ -31,7 +30,7 @@ export class Entry {
     const { key, value, createRevision, modRevision, version, leaseId } = record;
     this.#key = key;
     this.keyText = beyondAscii.test(key) ? Buffer.from(key, 'latin1').toString('utf8') : key;
-    // A value is a view into the whole message it came in, or what a transaction is going to write.
+    // The record's value is a view into a whole message, or the pending write of a transaction.
     this.value = copyBytes(value);
     this.createRevision = createRevision;
     this.modRevision = modRevision;
@@ -39,20 +38,17 @@ export class Entry {
     this.leaseId = leaseId;
   }
 
-  /** The key's bytes. A new array at each call. */
+  /** The key's bytes. Each access returns a new array. */
   get key(): Uint8Array {
     return fromByteString(this.#key);
   }
 
-  /** The value as UTF-8 text. Bytes that are not UTF-8 become U+FFFD. */
+  /** Decodes the value as UTF-8. Invalid bytes become U+FFFD. */
   text(): string {
     return asBuffer(this.value).toString('utf8');
   }
 
-  /**
-   * The value parsed as JSON. Throws INVALID_ARGUMENT when it is not JSON. `T` is the caller's claim, not
-   * checked.
-   */
+  /** Parses the value as JSON, or throws INVALID_ARGUMENT. The result is not validated against `T`. */
   json<T = unknown>(): T {
     try {
       return JSON.parse(this.text()) as T;
@@ -62,14 +58,14 @@ export class Entry {
     }
   }
 
-  /** For `JSON.stringify`: text, or what is not UTF-8 as base64 in `keyBase64`, `valueBase64`. */
+  /** For `JSON.stringify`. A key or value that is not UTF-8 appears as `keyBase64` or `valueBase64`. */
   toJSON(): Record<string, unknown> {
     const { createRevision, modRevision, version, leaseId } = this;
     const bytes = { ...printableBytes('key', this.key), ...printableBytes('value', this.value) };
     return { ...bytes, createRevision, modRevision, version, leaseId };
   }
 
-  /** How it is printed by `console.log`: as its JSON, with a long value cut off. */
+  /** Formats the entry for `console.log`, truncating a long value. */
   [Symbol.for('nodejs.util.inspect.custom')](_depth: number, options: object, inspect: InspectValue): string {
     const facts = this.toJSON();
     for (const name of ['value', 'valueBase64']) {

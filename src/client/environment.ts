@@ -1,12 +1,15 @@
-// The connection options that `connect` takes from environment variables when it is given no endpoints. They
-// are the variables of the command line. An empty variable counts as unset.
+// Reads the options of `connect` from environment variables when it has no endpoints. The command line uses
+// the same variables. An empty variable counts as unset.
 
 import * as check from './arguments.js';
 import type { ConnectOptions } from './options.js';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** `options` as they are if they have endpoints. Otherwise a `tls` that is given wins over the variables. */
+/**
+ * Returns `options` unchanged if they have endpoints. Otherwise an explicit `tls` overrides the TLS
+ * variables.
+ */
 export function withEnvironment(options: ConnectOptions, environment: Environment): ConnectOptions {
   if (options.endpoints !== undefined) return options;
   const read = (name: string): string | undefined => {

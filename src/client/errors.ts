@@ -1,14 +1,15 @@
-// Errors of single calls that carry more than a code. They are KvorumErrors, so that `KvorumError.is` and
-// the codes work for them too. Must stay without logic: what an error means is decided where it arises, in
-// `verdict` and `failures`.
+// Error classes that carry more than a code. They extend `KvorumError`, so `KvorumError.is` works for them.
+// They contain no logic: `engine/verdict.ts` and `engine/failures.ts` decide what an error means.
 
 import { KvorumError, type KvorumErrorOptions } from '../base/errors.js';
 import type { Entry } from './entry.js';
 
-/** A condition (`ifRevision`, `ifAbsent`) did not hold; nothing was changed. */
+/**
+ * The CONFLICT error of a write whose `ifRevision` or `ifAbsent` condition did not hold. Nothing was changed.
+ */
 export class ConflictError extends KvorumError {
   override readonly name: string = 'ConflictError';
-  /** The key as it was when the condition was judged; `undefined`: it did not exist. */
+  /** The entry at the time the condition was evaluated, or `undefined` if the key did not exist. */
   readonly current: Entry | undefined;
 
   constructor(message: string, current: Entry | undefined, options: KvorumErrorOptions = {}) {

@@ -1,5 +1,5 @@
-// A client that does not keep the process alive while nothing is asked of it (`allowExitOnIdle`). Its sockets
-// and timers never do; here one timer does instead, for exactly as long as a call is under way.
+// The engine for `allowExitOnIdle`, which lets the process exit while the client is idle. Its sockets and
+// timers are unreferenced, and one referenced timer holds the process open while any call is in flight.
 
 import { timeoutMsMax } from '../wire/limits.js';
 import { ClientEngine, type EngineOptions } from './engine/engine.js';
@@ -12,7 +12,7 @@ export class IdleExitEngine extends ClientEngine {
   readonly #whenDrained: (done: () => void) => void;
   #underWay = 0;
 
-  /** `whenDrained`: calls back once all sockets have ended. */
+  /** `whenDrained` calls back once all sockets have closed. */
   constructor(env: ClientEnv, options: EngineOptions, whenDrained: (done: () => void) => void) {
     super(env, options);
     this.#whenDrained = whenDrained;
@@ -43,7 +43,7 @@ export class IdleExitEngine extends ClientEngine {
   }
 
   #begin(): void {
-    // Anew, so that it outlasts the longest call.
+    // Restart the timer, so that it outlasts the longest possible call.
     if (this.#underWay++ === 0) this.#hold.refresh().ref();
   }
 

@@ -1,6 +1,5 @@
-// The package's entry point for applications: connect, the client's classes, and the types of its calls.
-// Nothing of the engine is reachable from here: what is exported is a contract, what is not may change.
-// Importing it must not load the server's modules.
+// The `kvorum` entry point: `connect`, the client's classes and the types of its calls. Only these exports
+// are public API; the engine is not reachable from here. Importing this file must not load server modules.
 
 export { KvorumError, type ErrorCode, type KvorumErrorOptions, type Outcome } from '../base/errors.js';
 export type { BackupHeader } from '../backup/header.js';

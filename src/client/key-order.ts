@@ -1,5 +1,5 @@
-// Which key comes next. No key is longer than the store's limit, so the next one is not always the same bytes
-// and a zero: after a key of full length comes the next that does not begin with it.
+// Computes the successor of a key or prefix. Keys have a maximum length, so the successor is not always the
+// key plus a zero byte: for a key of maximum length it is the first key that does not have it as a prefix.
 
 import { fromByteString, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
@@ -9,16 +9,16 @@ import type { BytesLike } from './options.js';
 
 export interface KeyRange {
   readonly start: ByteString;
-  /** Exclusive; `undefined`: to the last key. */
+  /** Exclusive. `undefined` means no upper bound. */
   readonly end: ByteString | undefined;
 }
 
-/** The smallest possible key after `key`; `undefined`: there is none. */
+/** The smallest possible key after `key`, or `undefined` if there is none. */
 export function nextKey(key: ByteString): ByteString | undefined {
   return key.length < storeLimits.keyBytesMax ? `${key}\0` : endOfPrefix(key);
 }
 
-/** What of a range comes behind `key`, in the order of reading; `undefined`: nothing can. */
+/** The part of a range that follows `key` in reading order, or `undefined` if that part is empty. */
 export function restAfter({ start, end }: KeyRange, key: ByteString, reverse: boolean): KeyRange | undefined {
   const next = reverse ? undefined : nextKey(key);
   if (!reverse && next === undefined) return undefined;
@@ -30,9 +30,16 @@ export function restAfter({ start, end }: KeyRange, key: ByteString, reverse: bo
 }
 
 /**
- * The end of the range of all keys that begin with `prefix`: `{ start, end: prefixEnd('users/') }` are the
- * users from `start` on. Up to 4,096 bytes. `undefined` when no key sorts behind them, which as an end means
- * the same: when `prefix` is empty, or bytes of 0xFF alone. Throws INVALID_ARGUMENT or TOO_LARGE.
+ * Returns the exclusive end of the range of keys that start with `prefix` (up to 4,096 bytes). Returns
+ * `undefined`, which as an `end` means no upper bound, if `prefix` is empty or consists only of 0xFF bytes.
+ * Throws INVALID_ARGUMENT or TOO_LARGE.
+ *
+ * @example
+ * ```ts
+ * import { prefixEnd } from 'kvorum';
+ *
+ * const fromM = await kv.range({ start: 'users/m', end: prefixEnd('users/') }).all();
+ * ```
  */
 export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
   const end = endOfPrefix(boundOf(prefix, 'prefix'));
@@ -40,9 +47,16 @@ export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
 }
 
 /**
- * The first key that can come after `key` (1 .. 4,096 bytes): as the start of a range it leaves `key` out, as
- * the end it takes it in. Throws INVALID_ARGUMENT or TOO_LARGE; also for the very last key, 4,096 bytes of
- * 0xFF.
+ * Returns the smallest possible key after `key` (1 to 4,096 bytes). Use it as `start` to exclude `key`, or as
+ * `end` to include it. Throws INVALID_ARGUMENT or TOO_LARGE for an invalid key, and INVALID_ARGUMENT for the
+ * largest possible key, 4,096 bytes of 0xFF.
+ *
+ * @example
+ * ```ts
+ * import { keyAfter } from 'kvorum';
+ *
+ * const inclusive = await kv.range({ start: 'a', end: keyAfter('c') }).all();
+ * ```
  */
 export function keyAfter(key: BytesLike): Uint8Array {
   const next = nextKey(keyOf(key));

@@ -1,7 +1,5 @@
-// What a client of a cluster can do, as interfaces in parts: code that uses a few calls asks for the part
-// that has them, and a fake in its tests has no more than that. What holds for all calls stands here once: a
-// missing key is `undefined` and no error, every error is a KvorumError, and whatever is wrong with the
-// arguments is said before anything is sent.
+// The public interface of the client, split into small interfaces so that application code and its test fakes
+// can depend on only the methods they use. In the examples, `kv` is a connected client.
 
 import type { Revision } from '../kv/commands.js';
 import type { Backup } from './backups/types.js';
@@ -59,34 +57,54 @@ import type {
 import type { ChangesPage, LiveView, Watch } from './watch/types.js';
 
 /**
- * Gives the new value for what a key holds, `undefined` when it does not exist; or `undefined` to leave the
- * key as it is. May be called many times for one update, with newer entries: it should do nothing else.
+ * Computes a key's new value from its current entry, which is `undefined` if the key does not exist.
+ * Returning `undefined` leaves the key unchanged. It may run several times for one update, so it should have
+ * no side effects.
  */
 export type UpdateFunction = (entry: Entry | undefined) => BytesLike | undefined;
 
 /** Reading and writing keys. */
 export interface Keys {
   /**
-   * Writes a key. Strings are stored as UTF-8. Keys have 1 .. 4,096 bytes, values up to 1 MiB.
+   * Writes a key. Strings are stored as UTF-8. A key has 1 to 4,096 bytes, a value at most 1 MiB.
    *
-   * Fails with CONFLICT, as a ConflictError, when `ifRevision` or `ifAbsent` did not hold; with
-   * INVALID_ARGUMENT or TOO_LARGE, both before anything is sent; and with NO_SPACE, UNAVAILABLE, OVERLOADED,
-   * TIMEOUT, SESSION_LIMIT, SESSION_EXPIRED, ABORTED or CLOSED. The error's outcome says whether the write
-   * may have taken effect; `applied`: it has, and only `previous` could not be read.
+   * Fails with CONFLICT (a ConflictError) if `ifRevision` or `ifAbsent` does not hold; with INVALID_ARGUMENT
+   * or TOO_LARGE before anything is sent; and with NO_SPACE, UNAVAILABLE, OVERLOADED, TIMEOUT, SESSION_LIMIT,
+   * SESSION_EXPIRED, ABORTED or CLOSED. The error's `outcome` says whether the write may have taken effect;
+   * `applied` means that it did and only `previous` could not be read.
+   *
+   * @example
+   * ```ts
+   * const { revision } = await kv.put('config/mode', 'fast');
+   * await kv.put('config/mode', 'safe', { ifRevision: revision }); // compare-and-swap
+   * ```
    */
   put(key: BytesLike, value: BytesLike, options?: PutOptions): Promise<PutResult>;
 
   /**
-   * Reads a key of 1 .. 4,096 bytes; `undefined` when it does not exist, which is no error.
+   * Reads a key of 1 to 4,096 bytes. Returns `undefined` if it does not exist. Linearizable by default.
    *
-   * Fails with INVALID_ARGUMENT or TOO_LARGE, both before anything is sent; with FUTURE_REVISION when
-   * `revision` is above the newest; and with UNAVAILABLE, OVERLOADED, TIMEOUT, ABORTED or CLOSED.
+   * Fails with INVALID_ARGUMENT or TOO_LARGE before anything is sent; with COMPACTED or FUTURE_REVISION if
+   * `revision` is too old or does not exist yet; and with UNAVAILABLE, OVERLOADED, TIMEOUT, ABORTED or
+   * CLOSED.
+   *
+   * @example
+   * ```ts
+   * const entry = await kv.get('config/mode');
+   * console.log(entry?.text());
+   * ```
    */
   get(key: BytesLike, options?: ReadOptions): Promise<Entry | undefined>;
 
   /**
-   * As `get`, with the revision of the store that was read: also of a key that does not exist, and to read
-   * further keys as they were at the same moment (`revision`) or no earlier (`minRevision`).
+   * Like `get`, but also returns the store's revision, even if the key does not exist. Pass that as
+   * `revision` to read other keys from the same snapshot, or as `minRevision` to read nothing older.
+   *
+   * @example
+   * ```ts
+   * const { entry, revision } = await kv.getWithRevision('orders/7');
+   * const invoice = await kv.get('invoices/7', { revision });
+   * ```
    */
   getWithRevision(key: BytesLike, options?: ReadOptions): Promise<GetResult>;
 
@@ -94,305 +112,530 @@ export interface Keys {
    * Reads up to 10,000 keys at one revision, in one round trip. Returns their entries in the order of `keys`,
    * with `undefined` for each key that does not exist.
    *
-   * Fails with TOO_LARGE when the keys and values exceed 2 MiB; with UNSUPPORTED below format level 2; and as
+   * Fails with TOO_LARGE if the keys and values exceed 2 MiB; with UNSUPPORTED below format level 2; and as
    * `get` does.
    *
    * @example
+   * ```ts
    * const [from, to] = await kv.getMany(['accounts/ada', 'accounts/grace']);
+   * ```
    */
   getMany(keys: readonly BytesLike[], options?: ReadOptions): Promise<(Entry | undefined)[]>;
 
   /**
-   * Changes a key by what it holds: reads it, writes what `fn` makes of it unless somebody else was faster,
-   * and begins again with the newer entry if so. Gives the entry as it is then: the one that was written, or
-   * the one that `fn` left alone, `undefined` when there is none.
+   * Updates a key atomically: reads it, calls `fn`, and writes the result with a compare-and-swap, retrying
+   * on conflict. Returns the entry that was written or, if `fn` returned `undefined`, the unchanged entry
+   * (`undefined` if the key does not exist).
    *
-   * Updates of one key by one client wait in line, at most 10,000 of a client in all; more fail with
-   * OVERLOADED. Those of several clients take turns. `timeoutMs` is for all of it.
+   * One client's updates of the same key run in order. At most 10,000 updates may wait per client; more fail
+   * with OVERLOADED. Competing clients back off so that each makes progress. `timeoutMs` covers the wait and
+   * all attempts.
    *
-   * What `fn` throws ends the call, and the key is unchanged. Otherwise it fails as `get` and `put` do, but
-   * never with CONFLICT; with TIMEOUT also when others were always faster. A write of which it is not known
-   * whether it took effect is not repeated: the error's outcome is `unknown`. A `guard` is judged with the
-   * write, so not where `fn` leaves the key alone.
+   * An exception in `fn` fails the call and leaves the key unchanged. Otherwise it fails as `get` and `put`
+   * do, but never with CONFLICT: constant conflicts end in TIMEOUT. If the outcome of a write is unknown,
+   * `fn` is not run again and the error's `outcome` is `unknown`. A `guard` is checked with the write, so it
+   * is not checked if `fn` returns `undefined`.
+   *
+   * @example
+   * ```ts
+   * await kv.update('tags', (entry) => JSON.stringify([...(entry?.json<string[]>() ?? []), 'new']));
+   * ```
    */
   update(key: BytesLike, fn: UpdateFunction, options?: WriteOptions): Promise<Entry | undefined>;
 
   /**
-   * Deletes a key, or all keys of a range. A range of more than 10,000 keys or 8 MiB is deleted in several
-   * parts, each at once but not all together; when that fails in between, the error's outcome is `unknown`
-   * and its details say how many keys are `deleted`. What does not exist is not an error: `deleted` is 0.
+   * Deletes a key or a range. If nothing matches, `deleted` is 0. A range of more than 10,000 keys or 8 MiB
+   * is deleted in several parts and is not atomic: after a failure midway, the error's `outcome` is `unknown`
+   * and `details.deleted` counts the keys deleted so far.
    *
-   * Fails with CONFLICT, as a ConflictError, when `ifRevision` did not hold; with INVALID_ARGUMENT or
-   * TOO_LARGE, both before anything is sent; and with NO_SPACE, UNAVAILABLE, OVERLOADED, TIMEOUT,
-   * SESSION_LIMIT, SESSION_EXPIRED, ABORTED or CLOSED. The error's outcome says whether keys may be deleted;
-   * `applied`: the key is, and only `previous` could not be read.
+   * Fails with CONFLICT (a ConflictError) if `ifRevision` does not hold; with INVALID_ARGUMENT or TOO_LARGE
+   * before anything is sent; and with NO_SPACE, UNAVAILABLE, OVERLOADED, TIMEOUT, SESSION_LIMIT,
+   * SESSION_EXPIRED, ABORTED or CLOSED. The error's `outcome` says whether keys may have been deleted;
+   * `applied` means that the key was deleted and only `previous` could not be read.
+   *
+   * @example
+   * ```ts
+   * await kv.delete('users/ada');
+   * const { deleted } = await kv.delete({ prefix: 'sessions/' });
+   * ```
    */
   delete(target: BytesLike | RangeSelection, options?: DeleteOptions): Promise<DeleteResult>;
 
   /**
-   * The entries of a range in byte order of the keys, at one revision. Read while it is iterated over;
-   * `timeoutMs` is for each page.
+   * Reads a range in byte order of the keys, at one revision. Pages are fetched as you iterate, and
+   * `timeoutMs` applies to each page.
    *
-   * Throws INVALID_ARGUMENT or TOO_LARGE at once. Reading fails with FUTURE_REVISION when `revision` is above
-   * the newest, and with UNAVAILABLE, OVERLOADED, TIMEOUT, PROTOCOL, ABORTED or CLOSED.
+   * Throws INVALID_ARGUMENT or TOO_LARGE synchronously. Iteration fails with COMPACTED or FUTURE_REVISION if
+   * the revision is too old or does not exist yet, and with UNAVAILABLE, OVERLOADED, TIMEOUT, PROTOCOL,
+   * ABORTED or CLOSED.
+   *
+   * @example
+   * ```ts
+   * for await (const entry of kv.range({ prefix: 'users/' })) console.log(entry.keyText);
+   * const lastTen = await kv.range({ prefix: 'orders/', reverse: true, limit: 10 }).all();
+   * ```
    */
   range(options?: RangeOptions): EntryRange;
 
   /**
-   * How many keys a range has.
+   * Counts the keys in a range. Fails as `get` does.
    *
-   * Fails with INVALID_ARGUMENT or TOO_LARGE, both before anything is sent; with FUTURE_REVISION when
-   * `revision` is above the newest; and with UNAVAILABLE, OVERLOADED, TIMEOUT, ABORTED or CLOSED.
+   * @example
+   * ```ts
+   * const userCount = await kv.count({ prefix: 'users/' });
+   * ```
    */
   count(options?: CountOptions): Promise<number>;
 
-  /** As `count`, with the revision of the store that was read. */
+  /**
+   * Like `count`, but also returns the revision that was read.
+   *
+   * @example
+   * ```ts
+   * const { count, revision } = await kv.countWithRevision({ prefix: 'users/' });
+   * ```
+   */
   countWithRevision(options?: CountOptions): Promise<CountResult>;
 }
 
-/** Several keys that change together, or not at all. */
+/** Atomic operations on several keys. */
 export interface Transactions {
   /**
-   * Runs `fn` and writes at once all that it has written, if nothing that it read has changed meanwhile; else
-   * it is run again, with what is newest then. Gives what `fn` gave. So transactions happen as if one came
-   * after the other.
+   * Runs `fn` as an optimistic, serializable transaction and returns its result. Its writes are committed
+   * atomically if nothing that it read has changed; otherwise `fn` runs again on the latest data.
    *
-   * What `fn` throws ends the call, and nothing is changed. Fails with CONFLICT when others were faster
-   * `attemptsMax` times, with the keys and their revisions in `details`; else as `get` and `txn` do. When it
-   * is not known whether it took effect it is not run again: the error's outcome is `unknown`.
+   * An exception in `fn` fails the call and changes nothing. Fails with CONFLICT after `attemptsMax`
+   * conflicts, with the keys and their revisions in `details`; with INVALID_ARGUMENT, without committing, if
+   * `fn` returns while one of its reads is pending; and as `get` and `txn` do. If the outcome of the commit
+   * is unknown, `fn` is not run again and the error's `outcome` is `unknown`.
    *
-   * Fails with INVALID_ARGUMENT, without committing, if `fn` returns while one of its reads is pending.
-   * `timeoutMs` and `signal` cover all attempts and the time spent in `fn`: once either has ended the call,
+   * `timeoutMs` and `signal` cover all attempts and the time spent in `fn`. Once either has ended the call,
    * nothing more is sent.
+   *
+   * @example
+   * ```ts
+   * await kv.transact(async (scope) => {
+   *   const draft = await scope.get('drafts/7');
+   *   if (draft === undefined) return;
+   *   scope.put('posts/7', draft.value);
+   *   scope.delete('drafts/7');
+   * });
+   * ```
    */
   transact<T>(fn: TransactionFunction<T>, options?: TransactOptions): Promise<T>;
 
   /**
-   * As `transact`, and also returns the revision of the commit.
+   * Like `transact`, but also returns the revision of the commit.
    *
    * @example
+   * ```ts
    * const { revision } = await kv.transactWithRevision((scope) => scope.put('orders/7', 'placed'));
+   * ```
    */
   transactWithRevision<T>(fn: TransactionFunction<T>, options?: TransactOptions): Promise<TransactResult<T>>;
 
   /**
-   * If all compares hold the steps of `success` are done, else those of `failure`: at one revision, exactly
-   * once, and seen by nobody before the last one. A transaction that only reads is a linearizable read.
+   * Runs the `success` steps if all compares hold, and the `failure` steps otherwise: atomically, at one
+   * revision and exactly once. A read-only transaction is a linearizable read.
    *
-   * At most 12,000 compares and steps and 2 MiB; it may touch 10,000 keys and read 2 MiB. Fails with
-   * TOO_LARGE beyond that; with INVALID_ARGUMENT, also when a key would be written twice; with UNSUPPORTED
-   * until the cluster is raised to format level 2; and as `put` does.
+   * A transaction may have 12,000 compares and steps and 2 MiB, touch 10,000 keys and read 2 MiB. Fails with
+   * TOO_LARGE beyond that; with INVALID_ARGUMENT, also if a key would be written twice; with UNSUPPORTED
+   * below format level 2; and as `put` does.
+   *
+   * @example
+   * ```ts
+   * const { succeeded, results } = await kv.txn({
+   *   compare: [{ key: 'seats/12', exists: false }],
+   *   success: [{ put: 'seats/12', value: 'ada' }],
+   *   failure: [{ get: 'seats/12' }],
+   * });
+   * ```
    */
   txn(transaction: Transaction, options?: WriteOptions): Promise<TransactionResult>;
 
   /**
-   * Adds to a number that is kept as text, exactly once and without reading it first: a counter that many may
-   * count at once. `by`: an integer, default 1; a key that does not exist counts as 0.
+   * Adds the integer `by` (default 1) to a counter stored as decimal text, exactly once. A missing key counts
+   * as 0. The server does the addition, so concurrent increments never conflict.
    *
-   * Fails with INVALID_ARGUMENT when the key holds no integer of up to 18 digits, or would not any more; and
-   * as `txn` does.
+   * Fails with INVALID_ARGUMENT if the current value or the result is not an integer of at most 18 digits,
+   * and as `txn` does.
+   *
+   * @example
+   * ```ts
+   * const { value } = await kv.increment('visits');
+   * ```
    */
   increment(key: BytesLike, by?: number | bigint, options?: IncrementOptions): Promise<IncrementResult>;
 
-  /** Writes and deletes at one revision. Limits and errors as of `txn`. */
+  /**
+   * Applies several writes atomically at one revision. Limits and errors are those of `txn`.
+   *
+   * @example
+   * ```ts
+   * await kv.batch([{ put: 'users/ada', value: 'Ada' }, { delete: 'invites/ada' }]);
+   * ```
+   */
   batch(steps: readonly WriteStep[], options?: WriteOptions): Promise<BatchResult>;
 }
 
-/** What was before, as far as history is kept: for an hour, unless the cluster is told otherwise. */
+/** Access to past revisions. By default the cluster retains one hour of history. */
 export interface History {
   /**
-   * What became of a key, the newest change first. Ends where history does, without a word.
+   * Returns the changes of a key, newest first. The list ends without an error where history has been
+   * compacted.
    *
-   * Fails with INVALID_ARGUMENT or TOO_LARGE, both before anything is sent; with COMPACTED or
-   * FUTURE_REVISION when `revision` is not one that can be read; and as `get` does.
+   * Fails with COMPACTED or FUTURE_REVISION if `revision` is too old or does not exist yet, and as `get`
+   * does.
+   *
+   * @example
+   * ```ts
+   * for (const { revision, entry } of await kv.history('config/mode', { limit: 10 })) {
+   *   console.log(revision, entry?.text() ?? 'deleted');
+   * }
+   * ```
    */
   history(key: BytesLike, options?: HistoryOptions): Promise<readonly Change[]>;
 
   /**
-   * The keys that are not at revision `to` what they were at revision `from`, in byte order; `to` defaults to
-   * the newest. At most 10,000 keys may have changed in between.
+   * Returns the keys that differ between the revisions `from` and `to` (default: the latest), in byte order.
    *
-   * Fails with TOO_LARGE beyond that; with COMPACTED when history does not reach back to `from`; and as
-   * `get`.
+   * Fails with TOO_LARGE if more than 10,000 keys changed in between; with COMPACTED if `from` has been
+   * compacted; and as `get` does.
+   *
+   * @example
+   * ```ts
+   * const hourAgo = await kv.revisionAt(Date.now() - 3_600_000);
+   * for (const { keyText, before, after } of await kv.diff(hourAgo)) {
+   *   console.log(keyText, before?.text(), after?.text());
+   * }
+   * ```
    */
   diff(from: Revision, to?: Revision, options?: DiffOptions): Promise<readonly Difference[]>;
 
   /**
-   * Writes what the keys of a revision were before it, at once and exactly once.
+   * Restores the keys that a revision changed to their earlier values, atomically and exactly once.
    *
-   * Fails with CONFLICT when one of them was written since, which `details` name, and changes nothing then;
-   * with COMPACTED when what was before is gone; and as `txn` does.
+   * Fails with CONFLICT, changing nothing, if one of the keys has been written since (`details` lists them);
+   * with COMPACTED if the earlier values have been compacted; and as `txn` does.
+   *
+   * @example
+   * ```ts
+   * const { revision } = await kv.delete({ prefix: 'users/' });
+   * await kv.undo(revision);
+   * ```
    */
   undo(revision: Revision, options?: WriteOptions): Promise<UndoResult>;
 
   /**
-   * The newest revision of a date, to the second: give it to reads to see the store as it was. 0: nothing had
-   * been written. By the clocks of the cluster's leaders.
+   * Returns the store's revision at a given time, or 0 if nothing had been written yet. It is accurate to a
+   * second, by the clocks of the cluster's leaders.
    *
-   * Fails with COMPACTED when history does not reach back so far, and as `get` does.
+   * Fails with COMPACTED if that time has been compacted, and as `get` does.
+   *
+   * @example
+   * ```ts
+   * const revision = await kv.revisionAt(Date.now() - 600_000);
+   * const tenMinutesAgo = await kv.get('config/mode', { revision });
+   * ```
    */
   revisionAt(date: Date | number, options?: CallOptions): Promise<Revision>;
 
   /**
-   * Forgets history before a revision: nothing older can be read any more, and its space comes back. What
-   * exists stays as it is. There is no way back. History is also compacted without being asked.
+   * Permanently discards the history before a revision and frees its space. Current values are unaffected.
+   * The cluster also compacts automatically.
    *
-   * Fails with FUTURE_REVISION when the revision is above the newest; with UNSUPPORTED until the cluster is
-   * raised to format level 2; and as `put` does.
+   * Fails with FUTURE_REVISION if the revision does not exist yet; with UNSUPPORTED below format level 2; and
+   * as `put` does.
+   *
+   * @example
+   * ```ts
+   * const { revision } = await kv.delete('secrets/old');
+   * await kv.compact(revision);
+   * ```
    */
   compact(revision: Revision, options?: WriteOptions): Promise<void>;
 }
 
-/** Entries, read while they are iterated over. Each iteration begins anew, with what is newest then. */
+/** The entries of a range, fetched page by page during iteration. Each iteration is a new read. */
 export interface EntryRange extends AsyncIterable<Entry> {
-  /** All entries in one array. Mind the memory: iterate over what may be large. */
+  /** Reads all entries into one array. Iterate instead if the range may be large. */
   all(): Promise<Entry[]>;
   /**
-   * Of the store that the entries are of, in the iteration that began to arrive last. `undefined` until the
-   * first entries, or the end, have arrived.
+   * The revision of the iteration whose first page arrived most recently. `undefined` until a page has
+   * arrived.
    */
   readonly revision: Revision | undefined;
 }
 
-/** What changes, as it happens. */
+/** Following changes as they happen. */
 export interface Watches {
   /**
-   * Every change of some keys, in order and exactly once: in batches, each all that one revision did to them.
-   * Goes on over lost connections, failovers and restarts of nodes; with `startAfter` over a restart of the
-   * process too. Where history is gone it says so with a batch of the kind `resync`, and gives what there is.
+   * Streams every change to the selected keys, in order and exactly once, in one batch per revision. The
+   * watch survives lost connections, failovers and node restarts; use `startAfter` to resume it in a new
+   * process. If its position has been compacted, it delivers the current state as a `resync` batch. A slow
+   * reader does not delay writers or other watchers.
    *
-   * Throws INVALID_ARGUMENT or TOO_LARGE at once. The loop fails with COMPACTED when `resync` is false; with
-   * UNSUPPORTED when no node knows of watches; with ABORTED. It ends when the watch or the client is closed.
-   * Whoever does not read holds up nobody.
+   * Throws INVALID_ARGUMENT or TOO_LARGE synchronously. Iteration fails with COMPACTED if `resync` is false;
+   * with UNSUPPORTED if no node supports watches; and with ABORTED. It ends when the watch or the client is
+   * closed.
+   *
+   * @example
+   * ```ts
+   * for await (const { events } of kv.watch({ prefix: 'config/' })) {
+   *   for (const { kind, keyText, entry } of events) console.log(kind, keyText, entry?.text());
+   * }
+   * ```
    */
   watch(options?: WatchOptions): Watch;
 
   /**
-   * The entries of a range in memory, kept up to date: for what is read often and written rarely. Resolves
-   * when all of them are there; fails as `get` does.
+   * Returns an in-memory copy of a range that a watch keeps up to date, for data that is read often and
+   * written rarely. Resolves once all entries are loaded. Fails as `get` does.
+   *
+   * @example
+   * ```ts
+   * await using flags = await kv.live({ prefix: 'flags/' });
+   * const isDark = flags.get('flags/dark-mode')?.text() === 'on';
+   * ```
    */
   live(options?: LiveOptions): Promise<LiveView>;
 
   /**
-   * What a watch would have given since a position, for those who look now and then: a revision, or the
-   * `position` of a page or a batch.
+   * Returns one page of the changes after a position, for polling instead of watching. `position` is a
+   * revision, or the `position` of an earlier page or watch batch.
    *
-   * Fails with COMPACTED when history does not reach back so far: then read what there is; and as `get`.
+   * Fails with COMPACTED if the position has been compacted (read the current state instead), and as `get`
+   * does.
+   *
+   * @example
+   * ```ts
+   * const { revision } = await kv.countWithRevision({ prefix: 'orders/' });
+   * const { events, position, more } = await kv.changesSince(revision, { prefix: 'orders/' });
+   * ```
    */
   changesSince(position: WatchPosition | Revision, options?: ChangesSinceOptions): Promise<ChangesPage>;
 }
 
-/** What lives as long as a process does. */
+/** Leases, which delete their keys when they are no longer renewed. */
 export interface Leases {
   /**
-   * A lease, which this client keeps alive until it is revoked: what is written under it is deleted when the
-   * process dies, or is cut off for longer than `ttlMs`.
+   * Grants a lease that this client renews until it is revoked. Keys attached to it are deleted if the
+   * process dies or is disconnected for longer than `ttlMs`.
    *
-   * Fails with LEASE_LIMIT when the cluster holds 100,000; with UNSUPPORTED until the cluster is raised to
-   * format level 3; and as `put` does.
+   * Fails with LEASE_LIMIT if the cluster already has 100,000 leases; with UNSUPPORTED below format level 3;
+   * and as `put` does.
+   *
+   * @example
+   * ```ts
+   * await using lease = await kv.lease({ ttlMs: 15_000 });
+   * await kv.put('workers/7', 'ready', { lease });
+   * ```
    */
   lease(options: LeaseOptions): Promise<Lease>;
 
   /**
-   * Keeps up what `register` writes under the lease that it is given. When the lease is lost it is called
-   * again with another one, until that has worked. Resolves when it has for the first time; what it throws
-   * then ends the call. A `guard` is judged with each lease: once it has failed nothing is registered again.
+   * Keeps keys registered for as long as this process runs. Calls `register` with a new lease, and again with
+   * another lease whenever the lease is lost, retrying until it succeeds. Resolves after the first
+   * registration; an exception in that first run fails the call.
+   *
+   * A `guard` is checked each time a lease is granted, and once it has failed nothing is registered again.
    * Fails as `lease` does.
+   *
+   * @example
+   * ```ts
+   * await using registration = await kv.keep(
+   *   (lease) => kv.put('services/api/1', '10.0.0.5:8080', { lease }),
+   *   { ttlMs: 15_000 },
+   * );
+   * ```
    */
   keep(register: RegisterFunction, options: LeaseOptions): Promise<Registration>;
 
   /**
-   * A lease that no client keeps, for processes that come and go: gives its id. It ends `ttlMs` after it was
-   * granted, or was kept by `keepLease`. Fails as `lease` does.
+   * Grants a lease that is not renewed automatically, and returns its id. It expires `ttlMs` after it was
+   * granted or last renewed with `keepLease`, which suits short-lived processes. Fails as `lease` does.
+   *
+   * @example
+   * ```ts
+   * const lease = await kv.grantLease({ ttlMs: 60_000 });
+   * await kv.put('jobs/7/owner', 'cron', { lease });
+   * ```
    */
   grantLease(options: LeaseOptions): Promise<number>;
 
   /**
-   * Begins the time of a lease of whichever client anew. Fails with LEASE_NOT_FOUND, also for one that
-   * somebody else was granted, and as `put` does.
+   * Renews a lease once, restarting its TTL. The lease may have been granted through another client. Fails
+   * with LEASE_NOT_FOUND if it has ended or belongs to another user, and as `put` does.
+   *
+   * @example
+   * ```ts
+   * const lease = await kv.grantLease({ ttlMs: 60_000 });
+   * await kv.keepLease(lease);
+   * ```
    */
   keepLease(lease: LeaseLike, options?: WriteOptions): Promise<void>;
 
   /**
-   * All leases that this client may use, by their ids: those of its user, of whichever client, and those that
-   * were granted to clients without a certificate. Fails as `get` does.
+   * Lists the leases that this client may use, ordered by id: all leases of its user, and those granted to
+   * clients without a certificate. Fails as `get` does.
+   *
+   * @example
+   * ```ts
+   * for (const { id, remainingMs } of await kv.leases()) console.log(id, remainingMs);
+   * ```
    */
   leases(options?: CallOptions): Promise<readonly LeaseReport[]>;
 
   /**
-   * The keys of a lease, as text. Fails with LEASE_NOT_FOUND, with DENIED when it belongs to somebody else,
-   * and as `get` does.
+   * Lists the keys attached to a lease, as text. Fails with LEASE_NOT_FOUND; with DENIED if the lease belongs
+   * to another user; and as `get` does.
+   *
+   * @example
+   * ```ts
+   * for (const lease of await kv.leases()) console.log(await kv.leaseKeys(lease));
+   * ```
    */
   leaseKeys(lease: LeaseLike, options?: CallOptions): Promise<readonly string[]>;
 
   /**
-   * Ends a lease of whichever client, and deletes its keys: how many. Fails with LEASE_NOT_FOUND, with DENIED
-   * for one that somebody else was granted, and as `put` does.
+   * Revokes a lease, deletes its keys and returns their number. The lease may have been granted through
+   * another client. Fails with LEASE_NOT_FOUND; with DENIED if the lease belongs to another user; and as
+   * `put` does.
+   *
+   * @example
+   * ```ts
+   * const lease = await kv.grantLease({ ttlMs: 60_000 });
+   * const deleted = await kv.revokeLease(lease);
+   * ```
    */
   revokeLease(lease: LeaseLike, options?: WriteOptions): Promise<number>;
 }
 
-/** Who may do what only some may do at once. */
+/** Coordination between processes: locks, semaphores, elections, barriers and work queues. */
 export interface Locks {
   /**
-   * Waits in line for a lock, and holds it until it is released, or the process has not been heard of for
-   * `ttlMs`. Whoever came first has it first. Names are text, and may be parts of each other.
+   * Acquires a lock. Waiters are served in arrival order. The lock is held until it is released or its lease
+   * goes unrenewed for `ttlMs`. Names are text, and one name may be a prefix of another.
    *
-   * No lock can keep a process that was suspended from going on as if it still had it: guard what you write
-   * with it, `{ guard: lock }`, and the cluster refuses what comes too late.
+   * A paused process can lose a lock without noticing. Pass `{ guard: lock }` to writes, so that the cluster
+   * rejects them once the lock is lost.
    *
-   * Fails with TIMEOUT after `waitMs`, with the `token` of who holds it in its details where that is known;
-   * with LEASE_NOT_FOUND when the `lease` that was given has ended; with ABORTED; and as `lease` does.
+   * Fails with TIMEOUT after `waitMs`, with the holder's `token` in `details` if it is known; with
+   * LEASE_NOT_FOUND if the given `lease` has ended; with ABORTED; and as `lease` does.
+   *
+   * @example
+   * ```ts
+   * await using lock = await kv.lock('locks/report', { waitMs: 5_000 });
+   * await kv.put('report', 'done', { guard: lock });
+   * ```
    */
   lock(name: string, options?: LockOptions): Promise<Lock>;
 
   /**
-   * As `lock`, without waiting in line: `undefined` when somebody else holds it or is in line before, also
-   * another task with the same `lease`. That nobody answers is never taken for this: it fails as `lease` does
-   * then; with LEASE_NOT_FOUND when the `lease` that was given has ended; and with ABORTED.
+   * Like `lock`, but returns `undefined` instead of waiting if there is another holder or an earlier waiter,
+   * including another task that uses the same `lease`.
+   *
+   * An unreachable cluster never yields `undefined`: the call then fails as `lease` does. It also fails with
+   * LEASE_NOT_FOUND if the given `lease` has ended, and with ABORTED.
+   *
+   * @example
+   * ```ts
+   * await using lock = await kv.tryLock('locks/cleanup');
+   * if (lock !== undefined) await kv.delete({ prefix: 'tmp/' }, { guard: lock });
+   * ```
    */
   tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined>;
 
   /**
-   * Runs `fn` while the lock is held, and releases it. Fails with what `fn` throws, with LOCK_LOST if the lock
-   * was lost before `fn` returned, and as `lock` does. It is not reentrant: waiting for the same lock inside
+   * Acquires a lock, runs `fn` and releases the lock. The lock is not reentrant: waiting for it again inside
    * `fn` emits a warning.
+   *
+   * Fails with the exception from `fn`; with LOCK_LOST if the lock was lost before `fn` returned; and as
+   * `lock` does.
+   *
+   * @example
+   * ```ts
+   * await kv.withLock('locks/report', (lock) => kv.put('report', 'done', { guard: lock }));
+   * ```
    */
   withLock<T>(name: string, fn: LockedFunction<T>, options?: LockOptions): Promise<T>;
 
   /**
-   * Stands for election until this client leads, and runs `fn` as long as it does. Ends with what `fn` gives
-   * or throws within its term. When the term is over before, `term.signal` aborts, and once `fn` has ended
-   * the client stands again. It never steps down before `fn` has returned. Fails with ABORTED, and as `lock`
-   * does.
+   * Campaigns in an election and runs `fn` once this client is the leader. If `fn` returns or throws during
+   * its term, that is the result of the call. If leadership is lost first, `term.signal` aborts, and the
+   * client campaigns again after `fn` has finished. It never resigns while `fn` is running.
+   *
+   * Fails with ABORTED, and as `lock` does.
+   *
+   * @example
+   * ```ts
+   * import { setTimeout } from 'node:timers/promises';
+   *
+   * await kv.lead('elections/scheduler', async (term) => {
+   *   while (term.isHeld) {
+   *     await kv.increment('ticks', 1, { guard: term });
+   *     await setTimeout(1_000);
+   *   }
+   * });
+   * ```
    */
   lead<T>(name: string, fn: LeadFunction<T>, options?: LeadOptions): Promise<T>;
 
   /**
-   * Who leads: each leader from the one of now on, and `undefined` when there is none. The loop fails as that
-   * of a watch does.
+   * Observes an election. Yields the current leader and then each new one, or `undefined` while there is
+   * none. Iteration fails as a watch does.
+   *
+   * @example
+   * ```ts
+   * for await (const leader of kv.leader('elections/scheduler')) console.log(leader?.entry.text());
+   * ```
    */
   leader(name: string, options?: LeaderOptions): AsyncIterable<Leader | undefined>;
 
   /**
-   * Resolves when so many have come to the barrier, this one included. For one use: the next time it has
-   * another name. Fails with TIMEOUT after `waitMs`, with ABORTED, and as `lease` does.
+   * Waits until `parties` participants, including this one, have reached the barrier. Use each name only
+   * once.
+   *
+   * Fails with TIMEOUT after `waitMs`, with ABORTED, and as `lease` does.
+   *
+   * @example
+   * ```ts
+   * await kv.barrier('barriers/import-7', { parties: 3, waitMs: 60_000 });
+   * ```
    */
   barrier(name: string, options: BarrierOptions): Promise<void>;
 
-  /** A queue of jobs, each done by one at a time, the oldest first. Nothing is asked of the cluster. */
+  /**
+   * Returns a handle to a FIFO work queue, in which each job is claimed by one worker at a time. Sends no
+   * request.
+   *
+   * @example
+   * ```ts
+   * await using emails = kv.queue('queues/emails');
+   * await emails.push('ada@example.com');
+   * ```
+   */
   queue(name: string, options?: QueueOptions): Queue;
 }
 
-/** Values with types. */
+/** Typed, validated values under a key prefix. */
 export interface Collections {
   /**
-   * The keys that begin with `prefix`, with values that fit `schema`, which may be of zod, valibot, arktype
-   * or another library of Standard Schema. Values are checked when they are written and when they are read.
-   * Nothing is asked of the cluster, and collections may be made anew wherever they are needed.
+   * Returns a collection: the keys that start with `prefix`, with values validated by `schema` on every write
+   * and read. The schema may come from zod, valibot, arktype or any other Standard Schema library. This call
+   * sends no request, so create collections wherever you need them.
    *
-   * `prefix` ends in a separator, such as `users/`. Every key below it is of the collection: also those of a
-   * collection `users/admins/`, as ids that begin with `admins/`. Throws INVALID_ARGUMENT or TOO_LARGE.
+   * `prefix` must end in a separator, as in `users/`. The collection contains every key under it: keys of a
+   * collection `users/admins/` appear with ids that start with `admins/`. Throws INVALID_ARGUMENT or
+   * TOO_LARGE.
+   *
+   * @example
+   * ```ts
+   * import { z } from 'zod';
+   *
+   * const users = kv.collection('users/', z.object({ name: z.string(), age: z.number() }));
+   * await users.put('ada', { name: 'Ada', age: 36 });
+   * ```
    */
   collection<Schema extends StandardSchema>(
     prefix: string,
@@ -401,74 +644,114 @@ export interface Collections {
   ): Collection<SchemaValue<Schema>, SchemaInput<Schema>>;
 }
 
-/** The cluster itself. */
+/** Cluster administration. */
 export interface Cluster {
-  /** Who its members are, and how that is changed. */
+  /** Lists and changes the cluster's members. */
   readonly members: Members;
 
   /**
-   * Every member as it sees itself, asked all at once; those that cannot be reached are listed too. Fails
-   * with INVALID_ARGUMENT, ABORTED or CLOSED only.
+   * Queries all members in parallel for their status. Unreachable members are listed too. Fails only with
+   * INVALID_ARGUMENT, ABORTED or CLOSED, or with DENIED if no node responds and this client is denied access.
+   *
+   * @example
+   * ```ts
+   * const { leader, nodes } = await kv.status();
+   * console.log(leader, nodes.filter((node) => !node.reachable));
+   * ```
    */
   status(options?: CallOptions): Promise<ClusterStatus>;
 
   /**
-   * The bytes of a backup file: everything there is at one revision, which is no older than the newest write
-   * that was acknowledged before the call, with its history. By default from a follower, which serves others
-   * all the while. Resolves when it begins; `timeoutMs` is for that, and for each wait for more.
+   * Streams a backup file: the whole store with its history, at a revision that includes every write
+   * acknowledged before the call. By default a follower produces it while it continues to serve requests.
+   * Resolves when the first bytes arrive. `timeoutMs` applies to that wait and to each later wait for data.
    *
-   * Fails with UNSUPPORTED when no node knows of backups; with OVERLOADED or UNAVAILABLE, also on its way,
-   * when the node cannot go on: then it is to be begun again; with INVALID_ARGUMENT, TIMEOUT, ABORTED or
-   * CLOSED.
+   * Fails with UNSUPPORTED if no node supports backups; with OVERLOADED or UNAVAILABLE, possibly midway, if
+   * the node cannot continue (start a new backup); and with INVALID_ARGUMENT, TIMEOUT, ABORTED or CLOSED.
+   *
+   * @example
+   * ```ts
+   * import { writeFile } from 'node:fs/promises';
+   *
+   * await writeFile('shop.backup', await kv.backup());
+   * ```
    */
   backup(options?: BackupOptions): Promise<Backup>;
 
   /**
-   * What `kvorum upgrade` does: brings the cluster to a format level, and gives the level that it is at then.
-   * There is no way down. All members must be running and connected to the leader, and know the level.
+   * Upgrades the cluster to a format level, as `kvorum upgrade` does, and returns the resulting level. It
+   * cannot be undone. Every member must be running, be connected to the leader and support the level.
    *
-   * Fails with INVALID_ARGUMENT; with UNSUPPORTED when the level is below the cluster's, or a member does
-   * not know it; with UNAVAILABLE, TIMEOUT, ABORTED or CLOSED.
+   * Fails with UNSUPPORTED if the level is below the current one or a member does not support it, and with
+   * INVALID_ARGUMENT, UNAVAILABLE, TIMEOUT, ABORTED or CLOSED.
+   *
+   * @example
+   * ```ts
+   * const level = await kv.raiseFormat(7);
+   * ```
    */
   raiseFormat(level: number, options?: CallOptions): Promise<number>;
 
   /**
    * Moves the store's revision forward to at least `revision`, rounded up to a multiple of 2^20, and returns
    * the store's revision. Does nothing if the store is already there. No key changes and history stays
-   * readable. Use it when this cluster takes over from another one, so that revisions, stamped keys and fencing
-   * tokens keep rising. It cannot be undone.
+   * readable. Use it when this cluster takes over from another one, so that revisions, stamped keys and
+   * fencing tokens keep rising. It cannot be undone.
    *
-   * Fails with INVALID_ARGUMENT above 3 × 2^51; with UNSUPPORTED until the cluster is upgraded to format level
-   * 7; and as `put` does.
+   * Fails with INVALID_ARGUMENT above 3 × 2^51; with UNSUPPORTED below format level 7; and as `put` does.
    *
    * @example
+   * ```ts
    * await kv.raiseRevision(5_000_000);
    * const { revision } = await kv.put('a', '1'); // above 5,000,000
+   * ```
    */
   raiseRevision(revision: Revision, options?: WriteOptions): Promise<Revision>;
 }
 
-/** The client's connections, and its end. */
+/** Connection events and shutdown. */
 export interface Connection extends AsyncDisposable {
   /**
-   * Calls `listener` at each event of this name, in the order in which they happen; what was before is not
-   * told again, and nothing after `close`. A listener that is added again is called once. What it throws, or
-   * rejects with, becomes a warning of the process and disturbs nothing. At most 100 of a name; then it
-   * throws OVERLOADED.
+   * Adds a listener for an event. Events are delivered in order; earlier events are not replayed, and none
+   * follow `close`. Adding the same listener twice has no effect. A listener's exception or rejection becomes
+   * a process warning. Throws OVERLOADED above 100 listeners per event.
+   *
+   * @example
+   * ```ts
+   * kv.on('leader', (event) => console.log('leader changed', event));
+   * ```
    */
   on<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): this;
 
-  /** `listener` is not called any more; one that was never added is fine. */
+  /**
+   * Removes a listener. Does nothing if it was not added.
+   *
+   * @example
+   * ```ts
+   * const log = (event: unknown): void => console.log(event);
+   * kv.on('disconnected', log);
+   * kv.off('disconnected', log);
+   * ```
+   */
   off<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): this;
 
   /**
-   * Fails what waits with CLOSED, ends the session at the cluster as far as it can be reached, and closes all
-   * connections. Nothing of the client keeps the process alive afterwards. May be called again. It first
-   * revokes the client's leases, and waits up to 4 s for running functions of `withLock` and `lead`.
+   * Closes the client. It first revokes the client's leases, waiting up to 4 s for running `withLock` and
+   * `lead` functions. It then fails pending calls with CLOSED, ends the session if the cluster is reachable,
+   * and closes all connections. Afterwards the client does not keep the process alive. Idempotent; `await
+   * using` calls it too.
+   *
+   * @example
+   * ```ts
+   * await kv.close();
+   * ```
    */
   close(): Promise<void>;
 }
 
-/** The client that `connect` gives. One is enough for a process. */
+/**
+ * The client that `connect` returns. One per process is enough. Every error is a KvorumError, arguments are
+ * validated before anything is sent, and a missing key is `undefined` rather than an error.
+ */
 export interface Kvorum
   extends Keys, Transactions, History, Watches, Leases, Locks, Collections, Cluster, Connection {}

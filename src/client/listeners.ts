@@ -1,6 +1,6 @@
-// Who listens to a client's events. They are called from a turn of their own, never from inside a socket's
-// handler: a listener may close the client or call it. What one throws reaches neither the engine nor the
-// other listeners.
+// The listeners for a client's events. They run in their own event-loop tick, never inside a socket handler,
+// so a listener may call or close the client. A listener's exception affects neither the engine nor other
+// listeners.
 
 import { KvorumError } from '../base/errors.js';
 import type { ClientEvent, ClientEvents } from './engine/env.js';
@@ -9,7 +9,7 @@ import { platform } from './links/platform.js';
 type Name = keyof ClientEvents;
 type Listener = (event: never) => unknown;
 
-/** Of one event. Whoever needs more has forgotten to take some away. */
+/** Per event. More than this indicates a listener leak. */
 export const listenersMax = 100;
 
 export class Listeners {
@@ -19,7 +19,7 @@ export class Listeners {
     leader: new Set<Listener>(),
   } satisfies Record<Name, Set<Listener>>;
 
-  /** Throws INVALID_ARGUMENT for what is no event or no function, and OVERLOADED over the limit. */
+  /** Throws INVALID_ARGUMENT for an unknown event or a non-function, and OVERLOADED above the limit. */
   add(name: Name, listener: Listener): void {
     const listeners = this.#of(name, listener);
     if (listeners.size >= listenersMax && !listeners.has(listener)) {

@@ -1,12 +1,20 @@
-// Entries of one's own, for fakes in the tests of services.
+// Creates entries for fakes of the client in application tests.
 
 import { keyOf, valueOf } from './arguments.js';
 import { Entry } from './entry.js';
 import type { BytesLike } from './options.js';
 
 /**
- * An entry as `get` would give it, for a fake of `Keys` in a test. Revisions and version are 1 and the lease
- * is 0 where none are given. Throws INVALID_ARGUMENT or TOO_LARGE for a key or value that no entry can have.
+ * Creates an entry like those from `get`, for faking `Keys` in a test. `createRevision` and `version` default
+ * to 1, `modRevision` to `createRevision`, and `leaseId` to 0. Throws INVALID_ARGUMENT or TOO_LARGE for an
+ * invalid key or value.
+ *
+ * @example
+ * ```ts
+ * import { makeEntry, type Keys } from 'kvorum';
+ *
+ * const fake: Pick<Keys, 'get'> = { get: async (key) => makeEntry(key, 'on') };
+ * ```
  */
 export function makeEntry(
   key: BytesLike,

@@ -1,7 +1,7 @@
-// The options and results of the client's calls, as types, and the names of all options: an unknown name is
-// refused, because a misspelt condition would be a write without one. Times end in Ms and are milliseconds;
-// revisions are integers below 2^53. Optional fields also accept `undefined`, so that callers can pass
-// through what they were not given. Names and bounds are checked in `arguments`.
+// The option and result types of client calls, and the list of valid option names for each call. Unknown
+// names are rejected, because a misspelled condition would make a write unconditional. Optional fields also
+// accept `undefined`, so that callers can pass their own optional values through. `arguments.ts` validates
+// names and bounds.
 
 import type { Revision } from '../kv/commands.js';
 import type { NodeStatus } from '../wire/clients/status.js';
@@ -10,120 +10,120 @@ import type { ClientLimits } from './engine/limits.js';
 import type { Entry } from './entry.js';
 
 /**
- * A key, a value, or an end of a range: text, which is stored as UTF-8, or a view of bytes (Uint8Array,
- * Buffer, DataView and the like). What is given is taken as it is at the moment of the call.
+ * A key, value or range bound: a string, stored as UTF-8, or a byte view such as Uint8Array, Buffer or
+ * DataView. Bytes are copied at the time of the call.
  */
 export type BytesLike = string | ArrayBufferView;
 
 export interface CallOptions {
-  /**
-   * Gives up the call: it fails with ABORTED, and for a write that was sent with the outcome `unknown`.
-   * Default: none.
-   */
+  /** Cancels the call with ABORTED. If a write was already sent, the error's `outcome` is `unknown`. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * The call ends within this time, retries included. 1 .. 2^31-1; default 10,000 or what `connect` was
-   * given.
+   * The time limit of the call, including retries. 1 to 2^31-1; default: the `timeoutMs` of `connect`, or
+   * 10,000.
    */
   readonly timeoutMs?: number | undefined;
 }
 
 /**
- * How a client proves itself over TLS, and whom it believes. `ca`, `cert` and `key` are PEM, as text or
- * bytes, or the path of a file of up to 1 MiB: text with `-----BEGIN` in it is PEM, all other text is a path.
- * They are read and checked as a whole before anything is dialed; what is wrong with them is CONFIG.
+ * The client's TLS certificate and trusted CAs. `ca`, `cert` and `key` are PEM, as text or bytes, or the path
+ * of a file of at most 1 MiB: a string is PEM if it contains `-----BEGIN`, and a path otherwise. They are
+ * loaded and verified before connecting, and a problem with them is a CONFIG error.
  *
- * With a certificate of a cluster, which has a URI such as `kvorum://shop/user/orders`, only nodes of that
- * cluster are believed, `kvorum://shop/node/…`, whatever their host names are. Otherwise a node's certificate
- * must be for the host that is dialed. One that is a user's is never believed.
+ * If the client's certificate has a cluster URI such as `kvorum://shop/user/orders`, the client trusts only
+ * nodes of that cluster (`kvorum://shop/node/…`), whatever their host names. Otherwise a node's certificate
+ * must match the host that the client connects to. A user certificate is never accepted from a node.
  */
 export interface TlsOptions {
-  /** The authorities of the nodes' certificates, one after the other. Default: those that Node trusts. */
+  /** The CA certificates for verifying nodes, concatenated. Default: Node's trusted CAs. */
   readonly ca?: BytesLike | undefined;
   /**
-   * The client's own certificate, with those between it and its authority behind it. That authority must be
-   * in `ca`. With `key`, or neither. Default: none, for clusters that ask clients for no certificate.
+   * The client certificate, followed by any intermediates. Its CA must be in `ca`. Requires `key`. Default:
+   * none, for clusters without client authentication.
    */
   readonly cert?: BytesLike | undefined;
   /** The private key of `cert`. */
   readonly key?: BytesLike | undefined;
-  /** Of `key`, when it is encrypted. */
+  /** The passphrase of an encrypted `key`. */
   readonly passphrase?: string | undefined;
   /**
-   * The host that every node's certificate must be for, and that nodes are asked for (SNI): a name or an IP
-   * address of at most 253 characters. Default: the host of each address.
+   * The host name or IP address that every node's certificate must match, also sent as SNI. At most 253
+   * characters. Default: the host of each address.
    */
   readonly servername?: string | undefined;
 }
 
 export interface ConnectOptions {
   /**
-   * Addresses of 1 .. 32 nodes with a port of 1 .. 65535: `host:port`, `wss://host:port` or `ws://host:port`.
-   * The other members are found through them. One client dials all nodes in the same way: with TLS when `tls`
-   * is given or an address begins with `wss://`, otherwise without. `ws://` next to either is refused.
-   * Default: the comma-separated list in KVORUM_ENDPOINTS, with `tls` from the TLS variables unless it is given.
+   * The addresses of 1 to 32 nodes, as `host:port`, `wss://host:port` or `ws://host:port`. The client
+   * discovers the other members through them. It uses TLS for all nodes if `tls` is set or any address starts
+   * with `wss://`, and `ws://` is then an error. Default: the comma-separated list in KVORUM_ENDPOINTS, with
+   * `tls` from the TLS variables unless it is set.
    */
   readonly endpoints?: readonly string[] | undefined;
   /**
-   * Connect with TLS 1.2 or newer. A function is asked for the options at the start, and again before later
-   * connections, so that certificates are renewed while the client runs; one that gives paths has the files
-   * read anew. At most once a minute, and at most once a second after a handshake that failed. What cannot be
-   * used then changes nothing and is a warning of the process (KvorumWarning). Default: no TLS, or, with
-   * `wss://`, as `{}`.
+   * Connect with TLS 1.2 or newer. Pass a function to renew certificates while the client runs. It is called
+   * at the start and before later connections: at most once a minute, or once a second after a failed
+   * handshake. Files are read again each time. If a renewed result is unusable, the client keeps its
+   * credentials and emits a KvorumWarning. Default: no TLS, or `{}` with `wss://`.
    */
   readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
-  /** For reaching the leader, and the default of all calls. 1 .. 2^31-1; default 10,000. */
+  /** The time limit for reaching the leader, and the default for all calls. 1 to 2^31-1; default 10,000. */
   readonly timeoutMs?: number | undefined;
-  /** Gives up connecting. Without effect on the client once `connect` has resolved. Default: none. */
+  /** Cancels connecting. It has no effect once `connect` has resolved. */
   readonly signal?: AbortSignal | undefined;
-  /** Resolve at once and connect in the background; the first calls wait. Default false. */
+  /** Resolve immediately and connect in the background. Calls wait for the connection. Default false. */
   readonly lazy?: boolean | undefined;
   /**
-   * Talk to `endpoints` only, and not to the addresses that the nodes give for each other: for clients that
-   * reach the nodes through proxies or forwarded ports. List every node then. Default false.
+   * Connect only to `endpoints`, not to the addresses that members advertise. Use it with proxies or
+   * forwarded ports, and list every node. Default false.
    */
   readonly endpointsOnly?: boolean | undefined;
   /**
-   * Let the process end although the client is not closed, whenever no call is under way. Default false: it
-   * runs until `close`.
+   * Let the process exit while no call is in flight, even if the client is not closed. Default false: the
+   * client keeps the process alive until `close`.
    */
   readonly allowExitOnIdle?: boolean | undefined;
-  /** Single numbers of the client in place of its defaults. Default: those of `ClientLimits`. */
+  /** Overrides for individual limits and timings. See `ClientLimits` for the defaults. */
   readonly limits?: Partial<ClientLimits> | undefined;
 }
 
 /**
- * `linearizable`: the newest committed state, confirmed by a majority; the default. `leaderLease`: the same
- * as long as clocks are right, and faster where the cluster has that setting. `{ maxStalenessMs }`: no older
- * than this; 0 .. 2^31-1. `serializable`: any committed state, however old. At every level a client sees no
- * less than it has written or seen before.
+ * How fresh a read must be. At every level, a client never reads state older than what it has already written
+ * or read.
+ *
+ * - `linearizable` (default): the latest committed state, confirmed by a majority.
+ * - `leaderLease`: the same provided that clocks are accurate, and faster if the cluster enables leader
+ *   leases.
+ * - `{ maxStalenessMs }`: state no older than this, 0 to 2^31-1.
+ * - `serializable`: any committed state, however old.
  */
 export type ConsistencyLevel =
   'linearizable' | 'leaderLease' | 'serializable' | { readonly maxStalenessMs: number };
 
 export interface ReadOptions extends CallOptions {
-  /** How new what is read must be. Default `linearizable`. */
+  /** How fresh the result must be. Default `linearizable`. */
   readonly consistency?: ConsistencyLevel | undefined;
   /**
-   * Read the store as it was at this revision. 1 or more; default: the newest. Above the newest the read
+   * Read the store as of this revision. At least 1; default: the latest. A revision that does not exist yet
    * fails with FUTURE_REVISION.
    */
   readonly revision?: Revision | undefined;
   /**
-   * Wait until a node has this revision, and fail with TIMEOUT or UNAVAILABLE when it does not come. 1 or
-   * more. Default: what this client has written or seen, for the weaker levels.
+   * Wait until the node has reached this revision, or fail with TIMEOUT or UNAVAILABLE. At least 1. Default
+   * for the weaker consistency levels: the latest revision that this client has written or read.
    */
   readonly minRevision?: Revision | undefined;
   /**
-   * Which node is asked: the leader, or the one that answers fastest. Default: the leader, but for
-   * linearizable reads a follower as long as the client measures it to be clearly quicker.
+   * Which node serves the read: the leader, or the node with the lowest latency. Default: the leader, except
+   * that linearizable reads go to a follower while it is measurably faster.
    */
   readonly readFrom?: 'leader' | 'nearest' | undefined;
 }
 
 /**
- * What a write can be guarded by: a lock, or what another process was told of one. The write is done only
- * while the lock is held as it was then: while its key is the one that was created at the revision `token`.
+ * A lock that a write is conditional on: a `Lock`, or its `key` and fencing `token` passed on from another
+ * process. The write is applied only if `key` still exists and was created at the revision `token`.
  */
 export interface Guard {
   readonly key: string;
@@ -132,116 +132,125 @@ export interface Guard {
 
 export interface WriteOptions extends CallOptions {
   /**
-   * Only while this lock is held; otherwise GUARD_FAILED, and nothing is changed. Whoever has lost a lock can
-   * so write nothing, even where it does not know yet. Default: none.
+   * Write only if this lock is still held; otherwise fail with GUARD_FAILED and change nothing. This fences
+   * off a process that has lost the lock without noticing.
    */
   readonly guard?: Guard | undefined;
 }
 
 export interface IncrementOptions extends WriteOptions {
-  /** Tell what the key was before. Default false. */
+  /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
 
-/** What a lease of this client tells of itself. */
+/** The local state of a lease that this client renews. */
 export interface LeaseState {
-  /** 1 .. 2^53-1, drawn at random. */
+  /** A random id, 1 to 2^53-1. */
   readonly id: number;
   readonly ttlMs: number;
   /**
-   * Aborts when the lease is revoked, has ended, or could not be kept for nine tenths of its time: before
-   * anybody else can see what was written under it gone. A process that was suspended or held up learns of it
-   * late: where that matters ask `isAlive`, and let the cluster judge by a guard.
+   * Aborts when the lease is revoked, expires, or has not been renewed for 90% of its TTL, which is before
+   * other clients can see its keys deleted. A paused or blocked process sees the abort late. Where that
+   * matters, check `isAlive` and use a `guard` on writes.
    */
   readonly signal: AbortSignal;
-  /** Looks at the clock: false from the moment on at which `signal` should have aborted. */
+  /**
+   * Checks the clock, so it is false as soon as `signal` is due to abort, even if timers have not run yet.
+   */
   readonly isAlive: boolean;
-  /** How long it lives if it is never kept again, at least; 0 when it is not alive. */
+  /** The minimum time that the lease lasts without another renewal. 0 if it is not alive. */
   readonly remainingMs: number;
 }
 
-/** A lease, or the id of one that another client keeps. */
+/** A lease object or a lease id. */
 export type LeaseLike = number | Pick<LeaseState, 'id'>;
 
 export interface PutOptions extends WriteOptions {
   /**
-   * The key is deleted when this lease ends, unless it is written without it before. Otherwise
-   * LEASE_NOT_FOUND when it has ended, DENIED when somebody else was granted it. Default: none, also if the
-   * key had one.
+   * Attach the key to this lease, so that it is deleted when the lease ends. Fails with LEASE_NOT_FOUND if
+   * the lease has ended, and with DENIED if it belongs to another user. Default: no lease, which detaches the
+   * key from any earlier one.
    */
   readonly lease?: LeaseLike | undefined;
   /**
-   * The key is deleted so long after it was written, and at most a twentieth and some seconds later. 1,000 ..
-   * 2,592,000,000 (30 days). Not together with `lease`. Default: it stays.
+   * Delete the key this long after the write. Deletion may be late by 5% plus a few seconds. 1,000 to
+   * 2,592,000,000 (30 days). Cannot be combined with `lease`. Default: the key does not expire.
    */
   readonly ttlMs?: number | undefined;
   /**
-   * Only if the key's modRevision is this one, or, with 0, only if the key does not exist (as `ifAbsent`);
-   * otherwise CONFLICT. 0 or more; default: whatever the key is.
+   * Compare-and-swap: write only if the key's `modRevision` equals this, or fail with CONFLICT. 0 means that
+   * the key must not exist, like `ifAbsent`. Default: no condition.
    */
   readonly ifRevision?: Revision | undefined;
-  /** Only if the key does not exist; otherwise CONFLICT. Not together with `ifRevision`. Default false. */
-  readonly ifAbsent?: boolean | undefined;
   /**
-   * Give the entry that was replaced as `previous`. Costs a read after the write. Default false.
+   * Write only if the key does not exist, or fail with CONFLICT. Cannot be combined with `ifRevision`.
+   * Default false.
    */
+  readonly ifAbsent?: boolean | undefined;
+  /** Return the replaced entry as `previous`. Costs one read after the write. Default false. */
   readonly previous?: boolean | undefined;
 }
 
 export interface DeleteOptions extends WriteOptions {
   /**
-   * Only if the key's modRevision is this one; otherwise CONFLICT. For a single key. 1 or more; default:
-   * whatever the key is.
+   * Delete only if the key's `modRevision` equals this, or fail with CONFLICT. For a single key only. At
+   * least 1; default: no condition.
    */
   readonly ifRevision?: Revision | undefined;
   /**
-   * Give the entry that was deleted as `previous`. For a single key; what a range held is read with
-   * `range({ …, revision: revision - 1 })`. Costs a read after the delete. Default false.
+   * Return the deleted entry as `previous`. Costs one read after the delete. For a single key only: read a
+   * deleted range with `range({ …, revision: revision - 1 })`. Default false.
    */
   readonly previous?: boolean | undefined;
 }
 
 /**
- * Either a prefix, or a start (included) and an end (not included), each optional; nothing: the whole store.
+ * A key range: either `prefix`, or `start` (inclusive) and `end` (exclusive). With none of them, the whole
+ * store.
  */
 export interface RangeSelection {
   /**
-   * Every key that begins with this. Up to 4,096 bytes; empty: every key, which `delete` refuses. Not
-   * together with `start` and `end`.
+   * Selects the keys that start with this. At most 4,096 bytes. An empty prefix selects every key, and
+   * `delete` rejects it. Cannot be combined with `start` or `end`.
    */
   readonly prefix?: BytesLike | undefined;
-  /** Up to 4,096 bytes. Default: from the first key on. */
+  /** The inclusive lower bound. At most 4,096 bytes. Default: no lower bound. */
   readonly start?: BytesLike | undefined;
-  /** Sorts after `start`, byte by byte. Up to 4,096 bytes. Default: up to the last key, included. */
+  /**
+   * The exclusive upper bound, which must sort after `start`. At most 4,096 bytes. Default: no upper bound.
+   */
   readonly end?: BytesLike | undefined;
 }
 
 export interface RangeOptions extends RangeSelection, ReadOptions {
   /**
-   * Go on behind this key, which need not exist, in the order of reading: with `reverse`, what sorts before
-   * it. The last key of one page gives the next page. 1 .. 4,096 bytes; default: from the beginning.
+   * Continue after this key in reading order; with `reverse`, that means smaller keys. The key need not
+   * exist. Pass the last key of one page to get the next page. 1 to 4,096 bytes; default: start at the
+   * beginning.
    */
   readonly after?: BytesLike | undefined;
-  /** At most this many entries. 1 or more; default: all. */
+  /** The maximum number of entries. At least 1; default: no limit. */
   readonly limit?: number | undefined;
-  /** From the last key downwards. Default false. */
+  /** Read in descending key order. Default false. */
   readonly reverse?: boolean | undefined;
-  /** Leave the values out (empty). Default false. */
+  /** Return empty values. Default false. */
   readonly keysOnly?: boolean | undefined;
 }
 
 export interface CountOptions extends RangeSelection, ReadOptions {}
 
 export interface TransactOptions extends WriteOptions {
-  /** How often the function is run at most, until nobody else was faster. 1 .. 1,000; default 16. */
+  /**
+   * The maximum number of times the function runs before the call fails with CONFLICT. 1 to 1,000; default
+   * 16.
+   */
   readonly attemptsMax?: number | undefined;
 }
 
 export interface LeaseOptions extends WriteOptions {
   /**
-   * The lease, with all that is written under it, ends when the cluster has not heard of this client for so
-   * long. 1,000 .. 2,592,000,000 (30 days). Under 15,000 a disk that hangs, or a leader that is cut off, may
-   * cost the lease.
+   * The lease expires, and its keys are deleted, after this long without a renewal. 1,000 to 2,592,000,000
+   * (30 days). Below 15,000, a stalled disk or a partitioned leader can cause the lease to be lost.
    */
   readonly ttlMs: number;
 }
@@ -250,116 +259,128 @@ export type TryLockOptions = Omit<LockOptions, 'waitMs'>;
 
 export interface LockOptions {
   /**
-   * Others wait for so long when this process dies or is cut off. 1,000 .. 2,592,000,000; default 15,000. Not
-   * together with `lease`.
+   * The TTL of the lock's lease: how long others wait if this process dies or is disconnected. 1,000 to
+   * 2,592,000,000; default 15,000. Cannot be combined with `lease`.
    */
   readonly ttlMs?: number | undefined;
-  /** A lease of this client to hold it by: one write less to take and to release it. Default: its own. */
+  /**
+   * An existing lease of this client to hold the lock with, which saves one write each on acquire and
+   * release. Default: a new lease.
+   */
   readonly lease?: LeaseState | undefined;
-  /** Give up after so long, with TIMEOUT; 0: unless it is free now. 0 .. 2^31-1; default: never. */
+  /**
+   * Fail with TIMEOUT after this long. With 0, acquire the lock only if it is free. 0 to 2^31-1; default: no
+   * limit.
+   */
   readonly waitMs?: number | undefined;
-  /** Hold it together with others who share it; whoever does not waits for all of them. Default false. */
+  /** Acquire a shared (read) lock. An exclusive request waits for all shared holders. Default false. */
   readonly shared?: boolean | undefined;
-  /** So many may hold it at once: a semaphore. All must say the same. 1 .. 1,000; default 1. */
+  /** The same as `permits`. */
   readonly places?: number | undefined;
-  /** Gives up waiting: ABORTED. Without effect on a lock that is held. Default: none. */
+  /** Cancels waiting with ABORTED. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface BarrierOptions extends TakeOptions {
-  /** How many must have come. 1 .. 1,000. */
+  /** The number of participants to wait for. 1 to 1,000. */
   readonly parties: number;
-  /** Who dies before does not count any more after so long. 1,000 .. 2,592,000,000; default 15,000. */
+  /**
+   * A participant that dies while waiting stops counting after this long. 1,000 to 2,592,000,000; default
+   * 15,000.
+   */
   readonly ttlMs?: number | undefined;
 }
 
 export interface QueueOptions {
   /**
-   * What this client has taken is there for others so long after it has died. 1,000 .. 2,592,000,000; default
+   * If this client dies, its jobs become available to others after this long. 1,000 to 2,592,000,000; default
    * 15,000.
    */
   readonly ttlMs?: number | undefined;
 }
 
 export interface TakeOptions {
-  /** Give up after so long, with TIMEOUT; 0: try once. 0 .. 2^31-1; default: never. */
+  /** Fail with TIMEOUT after this long. With 0, try once. 0 to 2^31-1; default: no limit. */
   readonly waitMs?: number | undefined;
-  /** Gives up waiting: ABORTED. Default: none. */
+  /** Cancels waiting with ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface LeadOptions {
-  /** Others wait for so long when the leader dies. 1,000 .. 2,592,000,000; default 15,000. */
+  /** How long other candidates wait if the leader dies. 1,000 to 2,592,000,000; default 15,000. */
   readonly ttlMs?: number | undefined;
-  /** What `leader` tells of this candidate while it leads, such as its address. Default: nothing. */
+  /** The value that `leader` reports while this candidate leads, such as its address. Default: empty. */
   readonly value?: BytesLike | undefined;
-  /** Ends the candidacy with ABORTED; while it leads, once the function has returned. Default: none. */
+  /** Cancels the campaign with ABORTED. While leading, the call ends once the function has returned. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface LeaderOptions {
-  /** Ends the loop with ABORTED. Default: none. */
+  /** Ends the iteration with ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface HistoryOptions extends CallOptions {
-  /** At most this many changes. 1 .. 10,000; default 100. */
+  /** The maximum number of changes. 1 to 10,000; default 100. */
   readonly limit?: number | undefined;
-  /** Begin with what the key was at this revision. 1 or more; default: the newest. */
+  /** Start from the key's state at this revision and go backwards. At least 1; default: the latest. */
   readonly revision?: Revision | undefined;
 }
 
 export interface DiffOptions extends CallOptions, RangeSelection {}
 
-/** A place in history: behind everything that a revision wrote, or behind one change of it. Plain JSON. */
+/** A position in history: after a whole revision, or after one change within it. It can be stored as JSON. */
 export interface WatchPosition {
   readonly revision: Revision;
-  /** Of the last change that counts, its place in the revision, from 0; `undefined`: all of it counts. */
+  /**
+   * The zero-based index, within the revision, of the last change covered. `undefined` covers the whole
+   * revision.
+   */
   readonly sub?: number | undefined;
 }
 
-/** What is watched: a key, a range, or several ranges; nothing: the whole store. */
+/** The keys to watch: one key, one range or several ranges. With none of them, the whole store. */
 export interface WatchSelection extends RangeSelection {
-  /** This key alone. 1 .. 4,096 bytes. */
+  /** A single key of 1 to 4,096 bytes. */
   readonly key?: BytesLike | undefined;
-  /** Several ranges in one watch, at most 64. Not together with `key`, `prefix`, `start` or `end`. */
+  /** Up to 64 ranges. Cannot be combined with `key`, `prefix`, `start` or `end`. */
   readonly ranges?: readonly RangeSelection[] | undefined;
 }
 
 export interface BackupOptions extends CallOptions {
-  /** Leave history out: each key as it is now. Default false. */
+  /** Omit history and back up only the current version of each key. Default false. */
   readonly currentOnly?: boolean | undefined;
-  /** The id of the node that gives it. Default: a follower, where one is connected. */
+  /** The id of the node to back up from. Default: a follower, if one is connected. */
   readonly from?: string | undefined;
 }
 
 export interface WatchOptions extends WatchSelection {
   /**
-   * The first revision that is told; one that does not exist yet is waited for. 1 or more. Default: what
-   * was written before the call is not told, and what is written once `started` has resolved is.
+   * The first revision to deliver, at least 1. The watch waits if it does not exist yet. By default, writes
+   * that completed before the call are not delivered, and all writes made after `started` resolves are.
    */
   readonly startRevision?: Revision | undefined;
   /**
-   * Go on behind the position of a batch, or behind a revision. Not together with `startRevision` or
+   * Resume after a batch's `position` or after a revision. Cannot be combined with `startRevision` or
    * `current`.
    */
   readonly startAfter?: WatchPosition | Revision | undefined;
-  /** First what there is, as a batch of the kind `resync`, then what changes. Default false. */
+  /** Deliver the current state as a `resync` batch first, then the changes. Default false. */
   readonly current?: boolean | undefined;
-  /** Give with each change the entry as it was before. Default false. */
+  /** Include the previous entry in each event. Default false. */
   readonly previous?: boolean | undefined;
-  /** Leave the values out (empty). Default false. */
+  /** Deliver empty values. Default false. */
   readonly keysOnly?: boolean | undefined;
-  /** Only what was written, or only what was deleted. Default: both. */
+  /** Deliver only puts or only deletes. Default: both. */
   readonly filter?: 'puts' | 'deletes' | undefined;
   /**
-   * False: a watch that history has left behind fails with COMPACTED, and does not begin anew with what there
-   * is. Default true.
+   * If the watch's position has been compacted, deliver the current state and continue. With false, fail with
+   * COMPACTED instead. Default true.
    */
   readonly resync?: boolean | undefined;
   /**
-   * Who tells: the nearest node, but rather a follower, as the leader has enough to do; or the leader where
-   * it can, which knows of a change up to 10 ms before the others. Default `nearest`.
+   * Which node serves the watch. `nearest` (default) prefers a nearby follower, to reduce the load on the
+   * leader. `leader` uses the leader if possible, which sees changes up to 10 ms earlier.
    */
   readonly readFrom?: 'leader' | 'nearest' | undefined;
   /** Ends the watch with ABORTED. */
@@ -369,29 +390,29 @@ export interface WatchOptions extends WatchSelection {
 export interface LiveOptions extends CallOptions, WatchSelection {}
 
 export interface ChangesSinceOptions extends CallOptions, Omit<WatchSelection, 'ranges'> {
-  /** At most this many changes. 1 .. 10,000; default 1,000. */
+  /** The maximum number of changes. 1 to 10,000; default 1,000. */
   readonly limit?: number | undefined;
 }
 
-/** `Value`: what readers get; `Input`: what the schema takes. */
+/**
+ * Options of `collection`. `Value` is the type that reads return, and `Input` the type that writes accept.
+ */
 export interface CollectionOptions<Value, Input = Value> {
-  /** How values become bytes: by one of these names, or by two functions of one's own. Default `json`. */
+  /** How values are encoded: the name of a built-in codec, or a custom `Codec`. Default `json`. */
   readonly codec?: CodecName | Codec<Value> | undefined;
-  /**
-   * Of the form that the schema describes: one more whenever old values need `upgrade`. 1 .. 127; default 1.
-   */
+  /** The schema version. Increase it whenever stored values need `upgrade`. 1 to 127; default 1. */
   readonly version?: number | undefined;
   /**
-   * Makes a value of the newest form out of one that an earlier `version` has written, whenever such a one is
-   * read. It stays as it is stored until it is written again. Needed from version 2 on.
+   * Converts a value written by an earlier `version` to the current one, each time it is read. The stored
+   * value is unchanged until it is next written. Required from version 2.
    */
   readonly upgrade?: ((old: unknown, version: number) => Input) | undefined;
 }
 
-/** The names that an object of options may have. */
+/** The valid field names of an options object. */
 export type FieldNames = readonly string[];
 
-/** `names` holds exactly the fields of `Fields`; the compiler sees to it. */
+/** Lists the field names of `Fields`. The compiler checks that `names` has exactly those fields. */
 export function namesOf<Fields>(names: Readonly<Record<keyof Fields, true>>): FieldNames {
   return Object.keys(names);
 }
@@ -419,7 +440,7 @@ export const tlsNames = namesOf<TlsOptions>({
   servername: true,
 });
 
-/** The names of the options of each call, in the order in which messages list them. */
+/** The valid option names of each call, in the order in which error messages list them. */
 export const optionNames = {
   connect: namesOf<ConnectOptions>({
     endpoints: true,
@@ -511,71 +532,71 @@ export const optionNames = {
 };
 
 export interface PutResult {
-  /** The store's revision after the write, which is the key's modRevision. */
+  /** The store's revision after the write, which is also the key's `modRevision`. */
   readonly revision: Revision;
-  /** With the option `previous`: the key before the write; `undefined`: it did not exist. */
+  /** With the option `previous`: the entry before the write, or `undefined` if the key did not exist. */
   readonly previous?: Entry | undefined;
 }
 
 export interface DeleteResult {
-  /** Keys deleted. */
+  /** The number of keys deleted. */
   readonly deleted: number;
   /** The store's revision after the delete. */
   readonly revision: Revision;
-  /** With the option `previous`: the key before the delete; `undefined`: it did not exist. */
+  /** With the option `previous`: the deleted entry, or `undefined` if the key did not exist. */
   readonly previous?: Entry | undefined;
 }
 
 export interface GetResult {
-  /** `undefined`: the key did not exist. */
+  /** The entry, or `undefined` if the key does not exist. */
   readonly entry: Entry | undefined;
-  /** Of the store that was read: every write up to it was seen, and none after it. */
+  /** The revision that was read. The result reflects every write up to it and none after it. */
   readonly revision: Revision;
 }
 
 export interface CountResult {
-  /** How many keys there were. */
+  /** The number of keys in the range. */
   readonly count: number;
-  /** Of the store that was read: every write up to it was seen, and none after it. */
+  /** The revision that was read. The result reflects every write up to it and none after it. */
   readonly revision: Revision;
 }
 
-/** One node; without an answer only the first three fields and the reason are known. */
+/** The status of one node. An unreachable node has only `id`, `address`, `reachable` and `reason`. */
 export interface NodeReport extends Partial<
   Omit<NodeStatus, 'clusterId' | 'nodeId' | 'leaderId' | 'stateHashes'>
 > {
-  /** The node's id; its address while the id is not known. */
+  /** The node's id, or its address if the id is not known yet. */
   readonly id: string;
-  /** host:port, as clients reach it. */
+  /** The `host:port` that clients connect to. */
   readonly address: string;
   readonly reachable: boolean;
   /** Why it is not reachable. */
   readonly reason?: string;
   /** Free space on its disk. Like the next two fields, absent for a node of an older version. */
   readonly diskFreeBytes?: number;
-  /** Why it refuses writes that add data while it leads; absent when it has space. */
+  /** Why it would reject writes that add data when it is the leader. Absent if it has enough space. */
   readonly spaceShortage?: string;
-  /** Writes that it refused with `NO_SPACE` or `OVERLOADED` since it started or installed a snapshot. */
+  /** Writes that it rejected with `NO_SPACE` or `OVERLOADED` since it started or installed a snapshot. */
   readonly refusedWrites?: number;
 }
 
 export interface ClusterStatus {
   /** `undefined` while no node of the cluster has been reached. */
   readonly clusterId: string | undefined;
-  /** Who says of itself that it leads, in the highest term heard of. */
+  /** The id of the node that reports itself as leader in the highest term seen, if any. */
   readonly leader: string | undefined;
-  /** The highest that any node is in; 0 while none has been reached. */
+  /** The highest Raft term of any node, or 0 if no node was reached. */
   readonly term: number;
   /**
-   * As whom this client connects: the URI in its newest certificate, such as `kvorum://shop/user/orders`, or
-   * `anonymous` when it shows none. Missing without TLS, and for a certificate without such a URI.
+   * This client's identity: the URI in its latest certificate, such as `kvorum://shop/user/orders`, or
+   * `anonymous` without a certificate. Absent without TLS, or if the certificate has no such URI.
    */
   readonly principal?: string;
-  /** Every member; while those are not known, each endpoint. */
+  /** One report per member, or per endpoint while the members are unknown. */
   readonly nodes: readonly NodeReport[];
   /** The members that vote. Like all fields below, absent when only nodes of older versions respond. */
   readonly voters?: readonly string[];
-  /** The members that do not vote: learners, and newcomers that wait for their vote. */
+  /** The members that do not vote: learners, and newcomers that await promotion. */
   readonly learners?: readonly string[];
   /** The members that could not acknowledge a write or vote now: down, cut off, or being repaired. */
   readonly unavailable?: readonly string[];

@@ -1,5 +1,6 @@
-// What ends a wait before its time: the caller's signal, a time, a lease that is lost. What was waited for
-// goes on by itself: whoever began it looks after it.
+// A cancellation scope for a wait, which ends on an abort signal, a deadline or an explicit error such as a
+// lost lease. Ending the scope does not stop the awaited operation: the code that started it must clean it
+// up.
 
 import { KvorumError } from '../base/errors.js';
 import { isAborted, listenTo, reasonOf, stopListening } from './abort-signals.js';
@@ -10,12 +11,12 @@ export class Patience {
   readonly #waiting = new Set<(error: KvorumError) => void>();
   #end: KvorumError | undefined;
 
-  /** Why it is over. */
+  /** The error that ended the scope, if it has ended. */
   get end(): KvorumError | undefined {
     return this.#end;
   }
 
-  /** Throws INVALID_ARGUMENT when the signal cannot be listened to. */
+  /** Ends the scope when the signal aborts. Throws INVALID_ARGUMENT if no listener can be added. */
   endWith(signal: AbortSignal | undefined, errorOf: (cause: unknown) => KvorumError): void {
     if (signal === undefined) return;
     const call = { cancel: (cause: unknown): void => this.#over(errorOf(cause)) };
@@ -30,7 +31,10 @@ export class Patience {
     alarm.set(engine.nowMs() + timeMs);
   }
 
-  /** Rejects when the wait is over first. `whenOver`: to end what is awaited then. */
+  /**
+   * Settles like `awaited`, but rejects if the scope ends first. `whenOver` is then called to cancel the
+   * operation.
+   */
   race<T>(awaited: Promise<T>, whenOver?: () => void): Promise<T> {
     return new Promise((resolve, reject) => {
       const stop = (error: KvorumError): void => {
@@ -44,18 +48,18 @@ export class Patience {
     });
   }
 
-  /** Calls `listener` in the same step in which the wait ends. */
+  /** Calls `listener` synchronously when the scope ends. */
   onEnd(listener: (error: KvorumError) => void): void {
     if (this.#end === undefined) this.#waiting.add(listener);
     else listener(this.#end);
   }
 
-  /** It is over now. */
+  /** Ends the scope with `error`. */
   stop(error: KvorumError): void {
     this.#over(error);
   }
 
-  /** Nobody waits any more. */
+  /** Removes the scope's signal listeners and timers. */
   close(): void {
     for (const stop of this.#stops.splice(0)) stop();
   }
@@ -69,14 +73,14 @@ export class Patience {
 }
 
 export interface WaitLimits {
-  /** 0: try once. */
+  /** 0 means a single attempt. */
   readonly waitMs: number | undefined;
-  /** How long a single try may take. */
+  /** The time limit of that single attempt. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** `what` names the recipe in messages. */
+/** Creates the scope for a recipe's wait. `what` names the recipe in error messages. */
 export function patienceOf(engine: ClientEngine, what: string, limits: WaitLimits): Patience {
   const { waitMs, timeoutMs, signal } = limits;
   const patience = new Patience();

@@ -1,6 +1,6 @@
-// A range of entries, read page by page while it is consumed. All pages show the store at one revision, that
-// of the first page, however long the reading takes and whoever answers: an entry is seen once or not at all.
-// No page is asked for before it is needed.
+// Reads a range page by page, fetching each page only when it is needed. All pages are read at the revision
+// of the first one, whichever node serves them and however long the read takes, so no entry is skipped or
+// repeated.
 
 import { KvorumError } from '../base/errors.js';
 import type { RangeAnswer } from '../wire/clients/answers.js';
@@ -12,12 +12,13 @@ import { restAfter } from './key-order.js';
 import type { EntryRange } from './kvorum.js';
 import { showFields } from './printable.js';
 
-/** What is to be read; `limit` counts the entries of all pages. */
+/** The range to read. `limit` counts entries across all pages. */
 export type RangeQuery = EngineRange;
 
 /**
- * A node would give ten times as many, and hold them for so long that they end in V8's old generation: 80 MB
- * of it for a long range. With the one more that it looks at, these are two of its slices.
+ * A node would return ten times as many, but it would then hold them long enough to reach V8's old
+ * generation, about 80 MB for a long range. With the node's one look-ahead record, this is exactly two of its
+ * read slices.
  */
 const pageRecordsMax = 999;
 
@@ -47,7 +48,7 @@ export class PagedRange implements EntryRange {
     return entries;
   }
 
-  /** Also between two entries of a page: who aborts a loop does not want the rest of the page first. */
+  /** Checked after every entry, so that an aborted loop does not receive the rest of the page. */
   #throwIfAborted(): void {
     if (!isAborted(this.#signal)) return;
     const cause = reasonOf(this.#signal);
@@ -61,7 +62,7 @@ export class PagedRange implements EntryRange {
         ...query,
         limit: Math.min(query.limit, pageRecordsMax),
       });
-      // Later pages are of the same revision, but another iteration may have begun since.
+      // Only the first page sets the revision: by a later page, another iteration may have started.
       if (query === this.#query) this.#revision = page.revision;
       for (const record of page.records) {
         yield new Entry(record);
@@ -78,8 +79,8 @@ export class PagedRange implements EntryRange {
         ...rest,
         limit: query.limit - page.records.length,
         revision: page.revision,
-        // The state at a revision never changes, so any node that has it will do, without asking a majority
-        // again.
+        // The state at a revision is immutable, so any node that has it can serve the page without a quorum
+        // check.
         consistency: { kind: 'serializable' },
         minRevision: page.revision,
       };

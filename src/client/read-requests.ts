@@ -1,4 +1,4 @@
-// What is asked of the cluster to read: from the options of a call, or at a revision that is known.
+// Builds read requests, either from a call's options or for a known revision.
 
 import type { ByteString } from '../base/bytes.js';
 import type { Revision } from '../kv/commands.js';
@@ -6,7 +6,7 @@ import * as check from './arguments.js';
 import type { EngineGet, ReadFrom } from './engine/requests.js';
 import type { ReadOptions } from './options.js';
 
-/** Of every get: one object, where `readOf` would make another. */
+/** Builds a get request. It does not use `readOf`, to save an allocation on this hot path. */
 export function getOf(key: ByteString, options: ReadOptions): EngineGet {
   return {
     kind: 'get',
@@ -18,13 +18,15 @@ export function getOf(key: ByteString, options: ReadOptions): EngineGet {
   };
 }
 
-/** The same by `readAt`. */
+/** Builds a get request with the settings of `readAt`. */
 export function getAt(key: ByteString, revision: Revision): EngineGet {
   const { consistency, minRevision, readFrom } = readAt(revision);
   return { kind: 'get', consistency, revision, minRevision, readFrom, key };
 }
 
-/** Linearizable for revision 0, the newest; else whatever node has that revision may answer. */
+/**
+ * Revision 0 means the latest and needs a linearizable read. Any other can be served by any node that has it.
+ */
 export function readAt(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
   const consistency = { kind: revision === 0 ? 'linearizable' : 'serializable' } as const;
   return { consistency, revision, minRevision: revision, readFrom: 'leaderOrQuicker' };

@@ -1,6 +1,6 @@
-// The state of the cluster: asks every member at once and puts the answers together. A node that does not
-// answer is part of the picture, not an error, unless none answers and this client is denied. The answers are
-// of slightly different moments; nothing here is linearizable.
+// Builds the cluster status by querying all members in parallel. An unreachable node is reported rather than
+// treated as an error, unless no node responds and this client is denied access. The responses are from
+// slightly different times, so the result is not linearizable.
 
 import { KvorumError } from '../base/errors.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
@@ -10,7 +10,7 @@ import type { ClusterStatus, NodeReport } from './options.js';
 import type { EngineStatus } from './engine/requests.js';
 import { isFinalRefusal } from './engine/final-refusal.js';
 
-/** How long one node may take when the caller would wait longer. */
+/** The time limit per node, even if the call's timeout is longer. */
 const nodeTimeoutMs = 2_000;
 
 export async function readStatus(
@@ -29,7 +29,7 @@ export async function readStatus(
         return { id: status.nodeId, address, reachable: true, ...factsOf(status), ...capacityOf(health) };
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
-        // That the caller or the client gave up says nothing about the node.
+        // An aborted call or a closed client says nothing about the node.
         if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error;
         if (isFinalRefusal(error)) denial = error;
         return { id: nodeId ?? address, address, reachable: false, reason: error.message };
@@ -61,7 +61,10 @@ interface HealthView {
   readonly health: NodeHealth;
 }
 
-/** The members as the best informed node sees them: of the newest term the leader, else one with a quorum. */
+/**
+ * Quorum information from the best-informed node: in the highest term, the leader, or else a node with a
+ * quorum.
+ */
 function quorumOf(views: readonly HealthView[], leader: string | undefined): Partial<ClusterStatus> {
   const [best] = [...views].sort(
     (one, other) =>
@@ -97,7 +100,7 @@ function capacityOf(health: NodeHealth | undefined): Partial<NodeReport> {
   };
 }
 
-/** What a report shows of a node's own view. */
+/** The fields of a node's status that appear in its report. */
 function factsOf(status: NodeStatus): Partial<NodeReport> {
   return {
     role: status.role,
@@ -120,7 +123,7 @@ function factsOf(status: NodeStatus): Partial<NodeReport> {
   };
 }
 
-/** Where the leader is reached. Throws `UNAVAILABLE` when none is known. */
+/** The leader's address. Throws UNAVAILABLE if no leader is known. */
 export function leaderAddressOf({ leader, nodes }: ClusterStatus): string {
   const endpoint = nodes.find((node) => node.id === leader)?.address;
   if (endpoint === undefined) throw new KvorumError('UNAVAILABLE', 'no leader is known: try again');

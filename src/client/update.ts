@@ -1,13 +1,12 @@
-// Updates: read, let the caller compute, write if nothing came between, and begin again otherwise. Must never
-// write again what may have taken effect, and never leave a key alone because of an entry that was read
-// before the call.
+// Implements `update` as a compare-and-swap loop. It must never repeat a write that may have taken effect,
+// and never skip a write based on an entry that was read before the call.
 //
-// One hot key in many places is the case to get right. Updates of one key by one client wait in line, so only
-// one of each client competes. What is written while another write is on its way to the disks is too late
-// already: if all wrote at once, most writes would be in vain. So they take turns, without knowing of each
-// other. Who wins goes on with what it has written itself, without reading, for a few updates of its line,
-// and then makes way for longer than a write takes. Who loses twice only looks, which needs no disk, until
-// the key stays as it is for about as long as a write takes: its turn may have come.
+// The hard case is one hot key updated by many clients. A write sent while another is being committed is
+// certain to conflict, so uncoordinated clients would waste most writes. Each client therefore queues its
+// updates per key, and clients alternate without communicating. The winner runs a burst of queued updates on
+// its own last write, without reading, and then yields for longer than a write takes. A client that loses
+// twice polls with reads, which need no disk, until the key has been stable for about the duration of a
+// write.
 
 import { copyBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
@@ -26,53 +25,53 @@ export interface Update {
   readonly fn: UpdateFunction;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
-  /** The newest there is. */
+  /** Reads the latest entry. */
   get(timeoutMs: number): Promise<GetAnswer | KvorumError>;
   put(operation: PutOperation, timeoutMs: number): Promise<WriteAnswer | KvorumError>;
 }
 
-/** Takes a waiting update out of its line: its turn has come, or it has ended with an error before. */
+/** Removes a waiting update from its queue, either to run it or to fail it with `error`. */
 type EndOfWait = (error?: KvorumError) => void;
 
-/** The updates of one key by this client. */
+/** This client's queue of updates for one key. */
 interface Line {
-  /** In the order in which they came. */
+  /** In arrival order. */
   readonly waiting: Set<EndOfWait>;
-  /** Writes since it made way. */
+  /** The number of writes in the current burst. */
   turnWrites: number;
-  /** How long they took together. */
+  /** The total duration of those writes. */
   turnMs: number;
-  /** What the update before has written, within a turn. */
+  /** The preceding update's write, within a burst. */
   written: Written | undefined;
 }
 
 interface Written {
   readonly record: KeyRecord;
-  /** The key became so after this. */
+  /** When the write was sent. The record was current at some time after this. */
   readonly sentMs: number;
-  /** How often something came between. */
+  /** The number of conflicts before the write succeeded. */
   readonly conflicts: number;
 }
 
 interface Competed {
-  /** The key as it is then. */
+  /** The key's state after the update. */
   readonly record: KeyRecord | undefined;
-  /** `undefined`: it was left alone. */
+  /** `undefined` if the update wrote nothing. */
   readonly won: Written | undefined;
 }
 
 const turnWritesMax = 16;
-/** Then it is written all the same: what changes all the time may not be a turn. */
+/** After this many polls the update writes anyway: a key that changes constantly may never become stable. */
 const looksMax = 32;
-/** At most so long is taken for the time of a write. */
+/** The cap on the estimated duration of a write. */
 const writeMsMax = 1_000;
 
-/** The updates of one client. */
+/** Runs the updates of one client. */
 export class Updates {
   readonly #engine: ClientEngine;
-  /** By key: of which an update is under way, or has won and makes way for other clients. */
+  /** The queues of keys that have an update running, or that are yielding to other clients after a burst. */
   readonly #taken = new Map<ByteString, Line>();
-  /** The others, the one that was left last at the end; at most `idleLinesMax`. */
+  /** The other queues, least recently used first. At most `idleLinesMax`. */
   readonly #idle = new Map<ByteString, Line>();
   #waiting = 0;
 
@@ -93,7 +92,7 @@ export class Updates {
     try {
       const { record, won } = await this.#compete(update, calledMs, before);
       if (won !== undefined) {
-        // Where something came between, the turn of others has ended, and this one's begins.
+        // A win after a conflict means that another client's burst has ended and a new one starts here.
         if (won.conflicts > 0) beginTurn(line);
         line.turnWrites++;
         line.turnMs += this.#sinceMs(won.sentMs);
@@ -111,11 +110,11 @@ export class Updates {
     }
   }
 
-  /** Reads and writes until nothing comes between. `before`: what the update before has written. */
+  /** Runs compare-and-swap attempts until one succeeds. `before` is the preceding update's write. */
   async #compete(update: Update, calledMs: number, before: Written | undefined): Promise<Competed> {
     const { key, fn, timeoutMs } = update;
     const deadlineMs = calledMs + timeoutMs;
-    // What was written by this client since the call is as good as reading the key.
+    // A write that this client sent after the call started is as fresh as a read.
     const isNew = before !== undefined && before.sentMs >= calledMs;
     let record = isNew ? before.record : await this.#read(update, deadlineMs);
     for (let conflicts = 0; ; conflicts++) {
@@ -130,7 +129,7 @@ export class Updates {
       if (value === undefined) return { record, won: undefined };
       const condition = { kind: 'modRevision', revision: record?.modRevision ?? 0 } as const;
       const put = { kind: 'put', key, value, condition } as const;
-      // What changes where it is stays under its lease.
+      // An update keeps the key attached to its lease.
       const leaseId = record?.leaseId ?? 0;
       const operation = leaseId === 0 ? put : { ...put, leaseId };
       const answer = await update.put(operation, this.#leftMs(deadlineMs));
@@ -144,7 +143,10 @@ export class Updates {
     }
   }
 
-  /** The key once it has stayed as it was for longer than a write takes, or after `looksMax` looks. */
+  /**
+   * Polls until the key has been unchanged for longer than a write takes, at most `looksMax` times, and
+   * returns it.
+   */
   async #quiet(
     update: Update,
     deadlineMs: number,
@@ -159,7 +161,7 @@ export class Updates {
       if (this.#engine.nowMs() >= deadlineMs) break;
       const found = await this.#read(update, deadlineMs);
       if (found?.modRevision === record?.modRevision) break;
-      // The one whose turn it is may be faster than the write that was in vain.
+      // The winning client's writes may be faster than this client's failed write was.
       const writes = (found?.version ?? 0) - (record?.version ?? 0);
       if (writes > 0) paceMs = Math.min(paceMs, this.#sinceMs(lookedMs) / writes);
       record = found;
@@ -198,7 +200,7 @@ export class Updates {
     return line;
   }
 
-  /** The turn of the next one, if there is one. */
+  /** Starts the next waiting update, or marks the queue idle. */
   #leave(key: ByteString, line: Line): void {
     const [next] = line.waiting;
     if (next !== undefined) {
@@ -212,7 +214,7 @@ export class Updates {
     if (oldest !== undefined) this.#idle.delete(oldest);
   }
 
-  /** Resolves when it is the update's turn, or with why it is over before. */
+  /** Resolves with `undefined` when the update may run, or with the error that ended its wait. */
   #wait({ waiting }: Line, { timeoutMs, signal }: Update): Promise<KvorumError | undefined> {
     if (this.#waiting >= updatesWaitingMax) {
       const message =
@@ -252,12 +254,12 @@ function beginTurn(line: Line): void {
   line.turnMs = 0;
 }
 
-/** With a value of its own: the caller may change it, and the next update must not see that. */
+/** Copies the value, so that a caller that modifies it does not affect the next update. */
 function entryOf(record: KeyRecord | undefined): Entry | undefined {
   return record === undefined ? undefined : new Entry({ ...record, value: copyBytes(record.value) });
 }
 
-/** What a put at `revision` made of `before`, on which its condition held. */
+/** The record that results from a successful put over `before` at `revision`. */
 function recordOf(
   key: ByteString,
   value: Uint8Array,

@@ -1,6 +1,6 @@
-// The backup that a node gives, as a stream of the file's bytes. A node that cannot give one is followed by
-// another until the first bytes have come; after that nobody can go on, since every node cuts its own. Must
-// never end without an error before the last frame has come.
+// Streams a backup file from a node. Until the first bytes arrive, a failure moves the request to another
+// node. After that the backup cannot resume elsewhere, because each node takes its own snapshot. The stream
+// must never end without an error before the last frame has arrived.
 
 import { FrameReader, type Frame } from '../../backup/frames.js';
 import { decodeHeader, type BackupHeader } from '../../backup/header.js';
@@ -17,11 +17,11 @@ import { over, Takers } from '../watch/takers.js';
 import type { Backup } from './types.js';
 import { showFields } from '../printable.js';
 
-/** What may be on its way and not taken; one frame more is allowed. */
+/** The flow-control window: bytes in flight or unread. It may be exceeded by one frame. */
 const windowBytes = 1_048_576;
 const retryMsMax = 500;
 
-/** Resolves when the first bytes have come. Rejects as `Kvorum.backup` does. */
+/** Resolves when the first bytes have arrived. Rejects as `Kvorum.backup` does. */
 export function openBackup(
   engine: ClientEngine,
   { currentOnly, from, timeoutMs, signal }: BackupOptions,
@@ -58,19 +58,19 @@ class OpenBackup implements Backup {
   readonly #wanted: Wanted;
   readonly #takers: Takers<Uint8Array>;
   readonly #abort = { cancel: (cause: unknown): void => this.#end(abortedError(cause)) };
-  /** Goes off when nothing has come for too long. */
+  /** Fires when no data has arrived within the timeout. */
   readonly #silence: ReturnType<ClientEngine['alarm']>;
-  /** Until the first bytes have come. */
+  /** Set until the first bytes arrive. */
   #opening: Opening | undefined;
   #header: BackupHeader | undefined;
   readonly #frames = new FrameReader();
   #stream: StreamHandle | undefined;
-  /** Arrived and not taken. */
+  /** Received but not yet read. */
   #payloads: Uint8Array[] = [];
-  /** Why the last node that was asked gives none. */
+  /** The error from the last node that was tried. */
   #refusal: KvorumError | undefined;
   readonly #avoid = new Set<string>();
-  /** Nodes that know of no backups. */
+  /** Nodes whose version does not support backups. */
   readonly #strangers = new Set<string>();
   #isOver = false;
 
@@ -123,7 +123,7 @@ class OpenBackup implements Backup {
     await this.return();
   }
 
-  // ---- until the first bytes have come
+  // ---- before the first bytes
 
   #open(): void {
     if (this.#isOver) return;
@@ -148,7 +148,7 @@ class OpenBackup implements Backup {
     this.#tryAgain(new KvorumError('UNAVAILABLE', `node ${from} is not connected; ${known}`));
   }
 
-  /** The stream has ended before anything came of it. */
+  /** Handles a stream that ended without data: fails the backup, or tries another node. */
   #refused(error: KvorumError): void {
     const nodeId = this.#stream?.nodeId;
     if (error.code === 'UNSUPPORTED' && nodeId !== undefined) this.#strangers.add(nodeId);
@@ -158,10 +158,11 @@ class OpenBackup implements Backup {
       this.#end(error);
       return;
     }
-    // When all have been asked it is anybody's turn again.
+    // Once every node has been tried, start another round.
     if (this.#avoid.size + 1 >= this.#engine.nodes().length) this.#avoid.clear();
     if (nodeId !== undefined) this.#avoid.add(nodeId);
-    // While nobody could be asked, what the addresses do at the end says more.
+    // If no node was reachable, the connection states at the time of the timeout explain more than this
+    // error.
     this.#tryAgain(nodeId === undefined ? undefined : error);
   }
 
@@ -171,7 +172,7 @@ class OpenBackup implements Backup {
     this.#engine.pause(0, retryMsMax, () => this.#open());
   }
 
-  // ---- what a node sends
+  // ---- receiving
 
   #receive(payload: Uint8Array, stream: StreamHandle): void {
     try {
@@ -213,7 +214,7 @@ class OpenBackup implements Backup {
     this.#end(why === undefined ? undefined : new KvorumError(why.code, lost, { cause: why }));
   }
 
-  /** What is wrong with an end at this place. */
+  /** Returns an error if the stream has ended before the end of the file. */
   #missing(): KvorumError | undefined {
     try {
       this.#frames.end();
@@ -224,7 +225,7 @@ class OpenBackup implements Backup {
     }
   }
 
-  /** Something must come before long. */
+  /** Restarts the inactivity timeout. */
   #expect(): void {
     this.#silence.set(this.#engine.nowMs() + this.#wanted.patienceMs);
   }

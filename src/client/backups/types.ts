@@ -1,14 +1,15 @@
-// A backup as its reader sees it.
+// The public type of a backup stream.
 
 import type { BackupHeader } from '../../backup/header.js';
 
 /**
- * The bytes of a backup file, to be written as they come. They are whole when the loop ends without an error:
- * what breaks off is of no use, and is begun again. Once: a second loop goes on where the first one ended.
+ * A stream of the bytes of a backup file. The file is complete only if the loop ends without an error;
+ * otherwise discard it and start a new backup. The stream can be read once: a second loop does not start
+ * over.
  */
 export interface Backup extends AsyncIterableIterator<Uint8Array, undefined>, AsyncDisposable {
-  /** What it is of, and where it comes from. */
+  /** The cluster, node and revision that the backup comes from. */
   readonly header: BackupHeader;
-  /** Gives it up; the node stops reading. Leaving the loop does the same. */
+  /** Cancels the backup on the node. Leaving the loop does the same. */
   close(): void;
 }

@@ -1,4 +1,4 @@
-// Checks of what callers of collections give, as in `../arguments.ts`.
+// Validates the schema and options of a collection, in the manner of `../arguments.ts`.
 
 import * as check from '../arguments.js';
 import type { CollectionOptions } from '../options.js';
@@ -11,7 +11,7 @@ export function formOf<Value, Input>(
   options: CollectionOptions<Value, Input>,
 ): Form<Value, Input> {
   const { codec, version = 1, upgrade } = options;
-  // What is no schema may be anything.
+  // An invalid schema may be any value, including `undefined`.
   const standard = check.look('schema', () => (schema as typeof schema | undefined)?.['~standard']);
   if (standard?.version !== 1 || typeof standard.validate !== 'function') {
     const advice = 'as those of zod, valibot and arktype are in their newer versions';

@@ -3,11 +3,14 @@
 import { convertIntegers, decodeMsgpack, encodeMsgpack } from './msgpack-codec.js';
 import type { ValuePath } from './schema.js';
 
-/** A way of one's own, such as protobuf. Both functions may throw for what they cannot take. */
+/**
+ * A custom encoding for the values of a collection, such as protobuf. Both functions may throw on invalid
+ * input.
+ */
 export interface Codec<Value = unknown> {
-  /** Text is stored as UTF-8. */
+  /** Converts a validated value to bytes. A string is stored as UTF-8. */
   encode(value: Value): string | Uint8Array;
-  /** Gives what the schema then takes, as a rule what `encode` was given. */
+  /** Converts stored bytes to the schema's input, normally the value that `encode` received. */
   decode(bytes: Uint8Array): unknown;
 }
 

@@ -1,6 +1,5 @@
-// A collection over the calls of the client: ids become keys on the way in, entries get values on the way
-// out. Everything else, errors and retries too, is the client's. Must never reach a key outside of its
-// prefix.
+// Implements a collection on top of the client: it maps ids to keys, and encodes and decodes values. The
+// client handles errors and retries. A collection must never touch a key outside its prefix.
 
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
@@ -53,7 +52,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   readonly #prefixBytes: ByteString;
   readonly #decode = (stored: Entry): Value => this.#form.decode(stored);
 
-  /** Throws INVALID_ARGUMENT or TOO_LARGE for a prefix that cannot be one. */
+  /** Throws INVALID_ARGUMENT or TOO_LARGE for an invalid prefix. */
   constructor(client: Kvorum, prefix: string, form: Form<Value, Input>) {
     this.#client = client;
     this.#form = form;
@@ -66,7 +65,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     this.prefix = prefix;
   }
 
-  /** Without a promise of its own where nothing is left to do: that would be a third of what it costs. */
+  /** Not `async`: an extra promise would be a third of this method's cost. */
   put(id: string, value: Input, options?: PutOptions): Promise<WithPrevious<PutResult, Value>> {
     try {
       const key = this.#keyOf(id);
@@ -94,7 +93,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
       key,
       (before) => {
         const value = fn(before === undefined ? undefined : this.entryOf(before));
-        // What is no value the client refuses in its own words.
+        // Pass these through: the client handles `undefined` and rejects a promise.
         if (value === undefined || value instanceof Promise) return value as undefined;
         return this.#form.encode('update', key, value);
       },
@@ -109,7 +108,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   ): Promise<WithPrevious<DeleteResult, Value>> {
     const keys = typeof target === 'string' ? this.#keyOf(target) : this.#spanOf(check.deletionOf(target));
     const given = check.optionsOf<DeleteOptions>(options ?? check.noOptions, 'delete');
-    // The client refuses these two options for a range.
+    // The client rejects these two options for a range.
     if (typeof keys === 'string' || given.ifRevision !== undefined || given.previous === true) {
       return this.#withPrevious(await this.#client.delete(keys, options));
     }
@@ -135,7 +134,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     const given = check.optionsOf<CountOptions>(options, 'count');
     const keys = { ...this.#spanOf(check.rangeOf(given)), prefix: undefined, keysOnly: true };
     let count = 0;
-    // The count of the server includes lock keys.
+    // The server's count would include lock keys.
     for await (const stored of this.#client.range({ ...given, ...keys })) if (!isLockKey(stored)) count++;
     return count;
   }
@@ -188,7 +187,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     };
   }
 
-  /** Throws INVALID_VALUE now, and not when the value is looked at. */
+  /** Decodes eagerly, so that the read throws INVALID_VALUE rather than a later access to `value`. */
   #readable(stored: Entry | undefined): CollectionEntry<Value> | undefined {
     if (stored === undefined || isLockKey(stored)) return undefined;
     const entry = this.entryOf(stored);
@@ -210,7 +209,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     throw check.invalid(`${name} must be text of 1 .. ${bytesMax} bytes, not ${check.shown(id)}`);
   }
 
-  /** A range of ids as one of keys. */
+  /** Converts a range of ids to a range of keys. */
   #spanOf({ start, end }: KeyRange): { start: Uint8Array; end: Uint8Array | undefined } {
     const prefix = this.#prefixBytes;
     const keyEnd = end === undefined ? prefixEnd(prefix) : prefix + end;
@@ -220,10 +219,11 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     };
   }
 
-  /** What the options select, whichever way, in keys of the store. */
+  /** Converts the ids that a watch selects to keys. */
   #watched(given: LiveOptions): Pick<LiveOptions, 'key' | 'ranges' | keyof RangeSelection> {
     const ranges = rangesOf(given).map((span) => this.#spanOf(span));
-    // The range of a key of full length ends with more bytes than the end of a range may have.
+    // Pass a single key as a key: for a key of maximum length, the end of its range would exceed the size
+    // limit.
     if (given.key !== undefined) return { key: ranges[0]?.start };
     return { ranges, key: undefined, prefix: undefined, start: undefined, end: undefined };
   }

@@ -1,5 +1,5 @@
-// One value of a collection, as its readers get it. A value that does not fit is an entry as well: a range or
-// a watch goes on with what comes behind it.
+// An entry of a collection, with a lazily decoded value. An invalid value still yields an entry, so that a
+// range or watch can continue past it.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -8,11 +8,11 @@ import type { Entry } from '../entry.js';
 type Found<Value> = { readonly value: Value } | { readonly error: KvorumError };
 
 export class CollectionEntry<Value> {
-  /** The key without the prefix of the collection. */
+  /** The key without the collection's prefix. */
   readonly id: string;
-  /** Revision of this version; give it to `ifRevision`. */
+  /** The revision of the last write. Pass it as `ifRevision` for a compare-and-swap. */
   readonly modRevision: Revision;
-  /** As it is in the store: the key, the bytes, and what else is known of them. */
+  /** The underlying entry, with the full key, the raw bytes and the metadata. */
   readonly stored: Entry;
   readonly #decode: (stored: Entry) => Value;
   #found: Found<Value> | undefined;
@@ -26,10 +26,11 @@ export class CollectionEntry<Value> {
   }
 
   /**
-   * The value, in its newest form. Decoded when it is first asked for, and the same object each time.
+   * The value, upgraded to the current version. It is decoded on first access, and later accesses return the
+   * same object.
    *
-   * Throws INVALID_VALUE when what is stored cannot be decoded, or does not fit the schema; `error` says so
-   * without throwing. Of what was read with `keysOnly` there is none: INVALID_ARGUMENT.
+   * Throws INVALID_VALUE if the stored bytes cannot be decoded or do not match the schema, and
+   * INVALID_ARGUMENT if the entry was read with `keysOnly`. Check `error` to avoid the exception.
    */
   get value(): Value {
     const found = this.#look();
@@ -37,7 +38,7 @@ export class CollectionEntry<Value> {
     return found.value;
   }
 
-  /** Why there is no `value`; `undefined`: there is. */
+  /** The error that `value` would throw, or `undefined` if the value is valid. */
   get error(): KvorumError | undefined {
     const found = this.#look();
     return 'error' in found ? found.error : undefined;
@@ -54,13 +55,13 @@ export class CollectionEntry<Value> {
     return this.#found;
   }
 
-  /** For `JSON.stringify`: with `error` in place of a value that cannot be read. */
+  /** For `JSON.stringify`. An unreadable value is replaced by `error`. */
   toJSON(): Record<string, unknown> {
     const { id, modRevision } = this;
     return { id, ...this.#look(), modRevision };
   }
 
-  /** How it is printed by `console.log`. */
+  /** Formats the entry for `console.log`. */
   [Symbol.for('nodejs.util.inspect.custom')](_depth: number, options: object, inspect: InspectValue): string {
     return `CollectionEntry ${inspect(this.toJSON(), options)}`;
   }

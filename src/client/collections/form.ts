@@ -1,5 +1,5 @@
-// The form of a collection's values: schema, codec and version together, between what callers have and the
-// bytes of a key. A value that would not read back as it was written is refused.
+// Converts a collection's values to and from bytes, using its schema, codec and version. A value that would
+// not read back as it was written is rejected.
 
 import { concatBytes, toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
@@ -11,13 +11,12 @@ import { findDifference, type Difference } from './difference.js';
 import { Misfit, SchemaThrew, validated, type StandardSchema } from './schema.js';
 
 /**
- * Stands before values of version 2 and above, followed by the version as one byte. JSON never begins so, nor
- * does protobuf, nor msgpack of more than a byte; text and raw bytes that do are marked whatever their
- * version.
+ * Precedes values of version 2 and above, followed by one version byte. No JSON, protobuf, or msgpack of more
+ * than one byte starts this way. Text or raw bytes that do are given the marker in version 1 too.
  */
 const mark = '\0kv';
 
-/** What stands before the value is text then, and can be printed with it. */
+/** Keeps the version byte in ASCII, so that a marked text value is still valid text. */
 export const versionMax = 127;
 
 export type Upgrade<Input> = (old: unknown, version: number) => Input;
@@ -40,7 +39,7 @@ export class Form<Value, Input> {
     this.#upgrade = upgrade;
   }
 
-  /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation`: the call that has to tell of it. */
+  /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. */
   encode(operation: string, key: string, value: Input): string | Uint8Array {
     let made: Value;
     let body: string | Uint8Array;
@@ -124,7 +123,7 @@ function describeValue(value: unknown): string {
 function isMarked(body: string | Uint8Array): boolean {
   if (body.length <= mark.length) return false;
   if (typeof body === 'string') return body.startsWith(mark);
-  // Nearly none begins with a zero.
+  // Fast path: few values start with a zero byte.
   return body[0] === 0 && toByteString(body.subarray(0, mark.length)) === mark;
 }
 

@@ -1,11 +1,11 @@
-// What zod, valibot, arktype and other libraries agree on, https://standardschema.dev, as far as it is used
-// here. Written out, so that the types of the package need no other one.
+// The part of Standard Schema (https://standardschema.dev) that collections use, and validation against it.
+// The types are declared here so that the package's types need no dependency.
 
-/** A schema of any library that keeps to Standard Schema, version 1. */
+/** A schema from any library that implements Standard Schema version 1, such as zod, valibot or arktype. */
 export interface StandardSchema<Input = unknown, Value = Input> {
   readonly '~standard': {
     readonly version: 1;
-    /** The library. */
+    /** The name of the library. */
     readonly vendor: string;
     readonly validate: (value: unknown) => SchemaResult<Value> | Promise<SchemaResult<Value>>;
     readonly types?: { readonly input: Input; readonly output: Value } | undefined;
@@ -22,16 +22,16 @@ export interface SchemaIssue {
 
 type TypesOf<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>;
 
-/** What a schema takes. */
+/** The input type of a schema: what a collection's `put` accepts. */
 export type SchemaInput<Schema extends StandardSchema> = TypesOf<Schema>['input'];
 
-/** What a schema makes of it. */
+/** The output type of a schema: what a collection's reads return. */
 export type SchemaValue<Schema extends StandardSchema> = TypesOf<Schema>['output'];
 
 /** Field names and array indexes from the top of a value to one of its parts. */
 export type ValuePath = readonly string[];
 
-/** Why a schema refuses a value. Its message names the first fields and what is wrong with each. */
+/** A schema rejected a value. The message names the first few invalid fields and their issues. */
 export class Misfit extends Error {
   readonly issues: readonly { readonly path: string; readonly message: string }[];
   readonly paths: readonly ValuePath[];

@@ -1,4 +1,5 @@
-// Ranges, watches and views of a collection: those of the client, whose entries get ids and values.
+// Wraps the client's ranges, watches and live views so that they yield collection entries with ids and
+// decoded values.
 
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
@@ -45,7 +46,10 @@ export class TypedRange<Value> implements CollectionRange<Value> {
   }
 }
 
-/** Each batch with typed events, without those of lock keys. Closed with the iterator below it. */
+/**
+ * Yields each batch with typed events, omitting those of lock keys. Closing it closes the underlying
+ * iterator.
+ */
 class TypedBatches<
   Batch extends { readonly events: readonly WatchEvent[] } & Partial<
     Pick<WatchBatch, 'kind' | 'isFirst' | 'more'>
@@ -157,7 +161,7 @@ export class TypedView<Value> implements CollectionView<Value> {
     this.#view = view;
     this.#prefix = prefix;
     this.#keyOf = keyOf;
-    // A view is read often: each of its entries is decoded once, and forgotten with it.
+    // A view is read often, so each entry is decoded once and cached for as long as the entry exists.
     const entries = new WeakMap<Entry, CollectionEntry<Value>>();
     this.#toEntry = (stored) => {
       const known = entries.get(stored);

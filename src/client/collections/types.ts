@@ -1,5 +1,5 @@
-// What a collection can do. Its calls are those of the client with ids for keys and values for bytes: options
-// and results are taken from there, so that what is added there is here as well.
+// The public types of collections. Their methods mirror the client's, with ids for keys and typed values for
+// bytes. Options and results are derived from the client's types, so that the two stay in sync.
 
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
@@ -20,7 +20,10 @@ import type { LeasedStep, RangeStep, TransactionScope } from '../transactions/ty
 import type { LiveChanges, LiveView, Watch, WatchBatch } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';
 
-/** Options with ids, or beginnings of ids, in place of keys. Without any: the whole collection. */
+/**
+ * The client's options with ids and id prefixes in place of keys. With no selection they cover the whole
+ * collection.
+ */
 export type WithIds<Options> = {
   readonly [Name in keyof Options]: Name extends 'key' | 'prefix' | 'start' | 'end' | 'after'
     ? string | undefined
@@ -29,7 +32,7 @@ export type WithIds<Options> = {
       : Options[Name];
 };
 
-/** The result of a write, with the entry that was there before. */
+/** The result of a write, with `previous` as a collection entry. */
 export type WithPrevious<Result, Value> = {
   readonly [Name in keyof Result]: Name extends 'previous'
     ? CollectionEntry<Value> | undefined
@@ -37,27 +40,57 @@ export type WithPrevious<Result, Value> = {
 };
 
 /**
- * The keys that begin with a prefix, each as an id (the rest of the key) and a value that fits a schema.
- * Errors are those of the same calls of the client, and these: a value that the schema refuses, and an id
- * that is empty, are INVALID_ARGUMENT, before anything is sent; what is stored and does not fit is
- * INVALID_VALUE.
+ * Typed access to the keys under a prefix. Each entry has an id (the rest of the key) and a value that
+ * matches a schema. In the examples, `users` is a collection of `{ name: string, age: number }`.
+ *
+ * Methods fail like the client's methods of the same name. In addition, an empty id or a value that the
+ * schema rejects fails with INVALID_ARGUMENT before anything is sent, and a stored value that does not match
+ * fails with INVALID_VALUE.
  */
 export interface Collection<Value, Input = Value> {
   readonly prefix: string;
-  /** Writes what the schema makes of `value`. */
+  /**
+   * Validates `value` and stores the schema's output.
+   *
+   * @example
+   * ```ts
+   * await users.put('ada', { name: 'Ada', age: 36 }, { ifAbsent: true });
+   * ```
+   */
   put(id: string, value: Input, options?: PutOptions): Promise<WithPrevious<PutResult, Value>>;
-  /** Fails with INVALID_VALUE when what is stored does not fit. */
+  /**
+   * Reads an entry, or `undefined` if it does not exist. Fails with INVALID_VALUE if the stored value is
+   * invalid.
+   *
+   * @example
+   * ```ts
+   * const ada = await users.get('ada');
+   * console.log(ada?.value.name);
+   * ```
+   */
   get(id: string, options?: ReadOptions): Promise<CollectionEntry<Value> | undefined>;
   /**
-   * `fn` may run many times, and gives the new value, or `undefined` to leave the old one. What it throws
-   * ends the call: also the INVALID_VALUE of the `value` that it looks at.
+   * Updates a value atomically. `fn` may run several times and returns the new value, or `undefined` to leave
+   * it unchanged. An exception in `fn` fails the call, including INVALID_VALUE from reading `entry.value`.
+   *
+   * @example
+   * ```ts
+   * await users.update('ada', (entry) => entry && { ...entry.value, age: entry.value.age + 1 });
+   * ```
    */
   update(
     id: string,
     fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
     options?: WriteOptions,
   ): Promise<CollectionEntry<Value> | undefined>;
-  /** One value, or those of a range; `{ start: '' }`: all of the collection. */
+  /**
+   * Deletes one entry or a range of ids. `{ start: '' }` deletes the whole collection.
+   *
+   * @example
+   * ```ts
+   * await users.delete('ada');
+   * ```
+   */
   delete(
     target: string | WithIds<RangeSelection>,
     options?: DeleteOptions,
@@ -66,22 +99,42 @@ export interface Collection<Value, Input = Value> {
   count(options?: WithIds<CountOptions>): Promise<number>;
   watch(options?: WithIds<WatchOptions>): CollectionWatch<Value>;
   live(options?: WithIds<LiveOptions>): Promise<CollectionView<Value>>;
-  /** The collection in the function of `transact`, which is given its scope. */
+  /**
+   * Binds the collection to the scope of a `transact` function.
+   *
+   * @example
+   * ```ts
+   * await kv.transact(async (scope) => {
+   *   const ada = await users.in(scope).get('ada');
+   *   if (ada !== undefined) users.in(scope).put('ada-copy', ada.value);
+   * });
+   * ```
+   */
   in(scope: TransactionScope): CollectionScope<Value, Input>;
   /**
-   * An entry that came another way, such as `current` of a ConflictError or out of a history, as one of this
-   * collection. Throws INVALID_ARGUMENT when its key is not.
+   * Converts a raw entry, such as `current` of a ConflictError or one from `history`, to an entry of this
+   * collection. Throws INVALID_ARGUMENT if its key is outside the prefix.
+   *
+   * @example
+   * ```ts
+   * for (const { entry } of await kv.history('users/ada')) {
+   *   if (entry !== undefined) console.log(users.entryOf(entry).value);
+   * }
+   * ```
    */
   entryOf(stored: Entry): CollectionEntry<Value>;
 }
 
-/** As `EntryRange`. What does not fit ends no loop: its entry has an `error`, which its `value` throws. */
+/**
+ * An `EntryRange` of collection entries. An invalid value does not end the loop: its entry has an `error`,
+ * and reading its `value` throws that error.
+ */
 export interface CollectionRange<Value> extends AsyncIterable<CollectionEntry<Value>> {
   all(): Promise<CollectionEntry<Value>[]>;
   readonly revision: Revision | undefined;
 }
 
-/** As `TransactionScope`. */
+/** A `TransactionScope` with ids and typed values. */
 export interface CollectionScope<Value, Input = Value> {
   get(id: string): Promise<CollectionEntry<Value> | undefined>;
   range(selection?: WithIds<RangeStep['range']>): Promise<CollectionEntry<Value>[]>;
@@ -89,26 +142,29 @@ export interface CollectionScope<Value, Input = Value> {
   delete(id: string): void;
 }
 
-/** One change of one value. */
+/** A put or delete of one entry of a collection. */
 export type CollectionEvent<Value> = {
   readonly id: string;
-  /** That wrote or deleted it; of an entry that was there before, as in a resync, its own `modRevision`. */
+  /** The revision of the change. In a resync, the entry's `modRevision`. */
   readonly revision: Revision;
-  /** With the option `previous`, and of views: as it was before; `undefined`: it did not exist. */
+  /**
+   * The entry before the change, or `undefined` if it did not exist. Set in live views and with the option
+   * `previous`.
+   */
   readonly previous: CollectionEntry<Value> | undefined;
 } & (
   | { readonly kind: 'put'; readonly entry: CollectionEntry<Value> }
   | { readonly kind: 'delete'; readonly entry: undefined }
 );
 
-/** What a watch gives, with typed events. */
+/** A batch of changes with collection events in place of raw ones. */
 export type WithEvents<Changes, Value> = {
   readonly [Name in keyof Changes]: Name extends 'events' ? readonly CollectionEvent<Value>[] : Changes[Name];
 };
 
 export type CollectionBatch<Value> = WithEvents<WatchBatch, Value>;
 
-/** As `Watch`. */
+/** A `Watch` whose events have ids and typed values. */
 export interface CollectionWatch<Value>
   extends
     AsyncIterableIterator<CollectionBatch<Value>>,
@@ -117,7 +173,10 @@ export interface CollectionWatch<Value>
 
 export type CollectionChanges<Value> = WithEvents<LiveChanges, Value>;
 
-/** As `LiveView`. Each value is decoded once, for all who read it: do not change it. */
+/**
+ * A `LiveView` with ids and typed values. Each value is decoded once and shared by all readers, so do not
+ * modify it.
+ */
 export interface CollectionView<Value>
   extends
     Iterable<CollectionEntry<Value>>,

@@ -1,4 +1,5 @@
-// Calls that look into the past by several requests, each of which gets what is left of the time of all.
+// Builds the requests of calls that read history. Such a call makes several requests, which share one
+// deadline.
 
 import { KvorumError } from '../../base/errors.js';
 import type { DeleteOperation, PutOperation, Revision, TransactionOperation } from '../../kv/commands.js';
@@ -11,12 +12,12 @@ import type { CallOptions, WriteOptions } from '../options.js';
 import { getAt, readAt, readOf } from '../read-requests.js';
 import { changesPageMax, type HistoryCalls } from './history.js';
 
-/** How a client asks its cluster. */
+/** The client's functions for sending requests. */
 export interface Asking {
-  /** Of a call that names none. */
+  /** The default timeout of a call. */
   readonly timeoutMs: number;
   nowMs(): number;
-  /** Resolves with the error of the call too. */
+  /** Never rejects: a failure resolves with the error. */
   call<Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
     options: CallOptions,
@@ -31,7 +32,7 @@ export function historyCalls(asking: Asking, options: WriteOptions): HistoryCall
   const ask = async <Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
   ): Promise<EngineAnswers[Kind]> => answered(await asking.call<Kind>(request, within()), request);
-  // A revision that does not exist yet is refused at once, where a lagging node would wait for it.
+  // Linearizable, so that a future revision is rejected immediately. A lagging node would wait for it.
   const newest = readAt(0);
   return {
     keyHistory: (key, revision, limit) =>
@@ -46,8 +47,8 @@ export function historyCalls(asking: Asking, options: WriteOptions): HistoryCall
 }
 
 /**
- * Writes, and reads what the key was one revision before: the same however often the write had to be sent,
- * and nothing that the cluster has to keep for it.
+ * Writes a key, then reads it at the preceding revision to get the previous entry. The result is the same
+ * however often the write was retried, and the cluster stores nothing extra for it.
  */
 export async function writeAndLookBack(
   asking: Asking,
@@ -66,7 +67,10 @@ export async function writeAndLookBack(
   return { count, revision, previous: answer.record === undefined ? undefined : new Entry(answer.record) };
 }
 
-/** Gives the options of each further request of a call that begins now. */
+/**
+ * Starts a call's deadline. The returned function gives the options for each request, with the remaining
+ * time.
+ */
 function timeLeftOf(asking: Asking, options: CallOptions): () => CallOptions {
   const deadlineMs = asking.nowMs() + check.timeoutOf(options.timeoutMs, asking.timeoutMs);
   const signal = check.signalOf(options.signal);

@@ -1,5 +1,4 @@
-// The past as callers ask for it, made of pages of changes: what became of a key, what two revisions differ
-// in, and a revision taken back. Must never take back what somebody has written over.
+// Implements `history`, `diff` and `undo` from pages of changes. An undo must never overwrite a later write.
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -19,12 +18,12 @@ import { Entry } from '../entry.js';
 import { askRevisions, namedKeysMax, revisionOf } from '../transactions/changed-keys.js';
 import type { Change, Difference, UndoResult } from './types.js';
 
-/** What these calls ask of their client, each within what is left of their time. */
+/** The requests that these calls make. Each is limited to the call's remaining time. */
 export interface HistoryCalls {
   keyHistory(key: ByteString, revision: Revision, limit: number): Promise<ChangesAnswer>;
-  /** `revision` 0: through the newest. */
+  /** A `revision` of 0 means up to the latest. */
   changes(span: KeySpan, after: Place, revision: Revision): Promise<ChangesAnswer>;
-  /** `revision`: 1 or more. */
+  /** `revision` must be at least 1. */
   get(key: ByteString, revision: Revision): Promise<GetAnswer>;
   commit(operation: TransactionOperation): Promise<TransactionAnswer>;
 }
@@ -34,11 +33,14 @@ interface Place {
   readonly sub: number;
 }
 
-/** Keys in which two revisions can differ, so that they are told apart. */
+/** The maximum number of changed keys that `diff` and `undo` handle. */
 const differencesMax = 10_000;
-/** Keys read at once. */
+/** The number of concurrent reads. */
 const readsAtOnce = 64;
-/** With the keys that are named no more spans than a transaction can have. */
+/**
+ * The most deleted keys that get a compare each. With the keys named in a conflict, they fit a transaction's
+ * range limit.
+ */
 const deletedAloneMax = storeLimits.transactionRangesMax - namedKeysMax;
 
 type WriteOperation = Extract<TransactionOperation['success'][number], { kind: 'put' | 'delete' }>;
@@ -62,7 +64,7 @@ export async function keyHistory(
   }
 }
 
-/** Ascending by key. */
+/** Returns the differences in ascending key order. */
 export async function diff(
   calls: HistoryCalls,
   span: KeySpan,
@@ -75,12 +77,12 @@ export async function diff(
   return keys.flatMap((key, at) => {
     const [old, now] = [before[at], last.get(key)];
     const after = now?.deleted === true ? undefined : now;
-    // It may have come and gone in between.
+    // The key may have been created and deleted in between.
     return old === undefined && after === undefined ? [] : [differenceOf(key, old, after)];
   });
 }
 
-/** Writes what the keys of a revision were before it, if they are still what it made of them. */
+/** Restores the keys that a revision changed, provided that none of them has been written since. */
 export async function undo(calls: HistoryCalls, revision: Revision): Promise<UndoResult> {
   const last = await lastChanges(calls, { start: '', end: undefined }, revision - 1, revision);
   const keys = [...last.keys()].sort();
@@ -111,9 +113,10 @@ export async function undo(calls: HistoryCalls, revision: Revision): Promise<Und
 }
 
 /**
- * Holds when nobody has written the keys since. Of a key that was deleted that is asked as of a span, and of
- * many of them at once, since a transaction can name so many spans only: then of what lies between them too.
- * So it is of all keys where a compare and a step for each are more than a transaction can have.
+ * Compares that hold if none of the keys has been written since `revision`. A deleted key needs a range
+ * compare, and a transaction has a limited number of those, so many deleted keys share one range, which also
+ * covers the keys between them. If one compare and one step per key would exceed the transaction limit, all
+ * keys share one range.
  */
 function stillAsOf(
   revision: Revision,
@@ -133,14 +136,14 @@ function stillAsOf(
   return compares.length + keys.length <= storeLimits.transactionOperationsMax ? compares : [unchanged(keys)];
 }
 
-/** What the keys were at a revision, in their order. */
+/** Reads the keys at a revision. The results are in the order of `keys`. */
 async function recordsAt(
   calls: HistoryCalls,
   keys: readonly ByteString[],
   revision: Revision,
 ): Promise<(KeyRecord | undefined)[]> {
   const records: (KeyRecord | undefined)[] = [];
-  // Before the first write there was nothing, and for a reader revision 0 is now.
+  // Nothing existed at revision 0, and a read at revision 0 would return the latest state.
   if (revision === 0) return records;
   for (let at = 0; at < keys.length; at += readsAtOnce) {
     const some = keys.slice(at, at + readsAtOnce).map((key) => calls.get(key, revision));
@@ -149,7 +152,7 @@ async function recordsAt(
   return records;
 }
 
-/** What became of each key that was changed after a revision, through another one. */
+/** The last change of each key in the revisions after `from`, up to and including `to`. */
 async function lastChanges(
   calls: HistoryCalls,
   span: KeySpan,
@@ -161,7 +164,7 @@ async function lastChanges(
   let through = to;
   for (;;) {
     const { changes, more, revision } = await calls.changes(span, after, through);
-    // The first page says what the newest revision was.
+    // The first page fixes the upper revision for the later ones.
     through = revision;
     for (const change of changes) last.set(change.key, change);
     if (last.size > differencesMax) {
@@ -184,5 +187,5 @@ function differenceOf(
   return { key: bytes, keyText: Buffer.from(bytes).toString('utf8'), before: old, after: now };
 }
 
-/** Records of one page of changes. */
+/** The maximum number of records in a page of changes. */
 export const changesPageMax = wireLimits.pageRecordsMax;

@@ -1,28 +1,28 @@
-// What calls about the past give.
+// The result types of `history`, `diff` and `undo`.
 
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 
-/** A write or a deletion of a key. */
+/** A put or delete of a key, as `history` returns it. */
 export interface Change {
   readonly revision: Revision;
-  /** As it was written; `undefined`: the key was deleted. */
+  /** The entry that was written, or `undefined` for a delete. */
   readonly entry: Entry | undefined;
 }
 
-/** A key that is not at one revision what it was at another. */
+/** A key that differs between two revisions, as `diff` returns it. */
 export interface Difference {
   readonly key: Uint8Array;
   /** The key as UTF-8 text. */
   readonly keyText: string;
-  /** `undefined`: the key did not exist. */
+  /** The entry at the earlier revision, or `undefined` if the key did not exist. */
   readonly before: Entry | undefined;
   readonly after: Entry | undefined;
 }
 
 export interface UndoResult {
-  /** Of the store after it; it is a write like any other, and can be undone. */
+  /** The store's revision after the undo. An undo is an ordinary write and can itself be undone. */
   readonly revision: Revision;
-  /** Keys that are again what they were. */
+  /** The number of keys restored. */
   readonly keys: number;
 }

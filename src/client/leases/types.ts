@@ -1,45 +1,55 @@
-// Leases as callers see them.
+// The public types of leases.
 
 import type { CallOptions, LeaseState, WriteOptions } from '../options.js';
 
 /**
- * A lease of this client, which keeps it alive until it is revoked or the client is closed. What is written
- * under it, `put(key, value, { lease })`, is deleted when it ends, however that comes about.
+ * A lease that this client renews until it is revoked or the client is closed. Keys attached with `put(key,
+ * value, { lease })` are deleted when the lease expires or is revoked.
  */
 export interface Lease extends LeaseState, AsyncDisposable {
-  /** The keys that were written under it, as text. Fails with LEASE_NOT_FOUND, and as `get` does. */
+  /** Lists the keys attached to the lease, as text. Fails with LEASE_NOT_FOUND, and as `get` does. */
   keys(options?: CallOptions): Promise<readonly string[]>;
   /**
-   * Ends the lease, and deletes its keys at one revision. One that has ended already is no error. Fails as
-   * `put` does; then it ends by itself. `await using` does the same and never fails.
+   * Revokes the lease and deletes its keys at one revision. Succeeds if the lease has already ended. Fails as
+   * `put` does, and the lease then expires by itself. `await using` also revokes the lease, but never fails.
    *
-   * With a `guard` the cluster is asked first and `signal` aborts afterwards: after GUARD_FAILED, and any
-   * other error with the outcome `none`, the lease is kept as before. After `unknown` it is given up,
-   * whatever the guard would have said.
+   * With a `guard`, `signal` aborts only after the cluster has responded. After GUARD_FAILED, or any other
+   * error with the outcome `none`, renewal continues. After the outcome `unknown`, renewal stops whether or
+   * not the guard held.
+   *
+   * @example
+   * ```ts
+   * const lease = await kv.lease({ ttlMs: 15_000 });
+   * await kv.put('workers/7', 'ready', { lease });
+   * await lease.revoke(); // deletes workers/7
+   * ```
    */
   revoke(options?: WriteOptions): Promise<void>;
 }
 
-/** A lease of whichever client, as the cluster sees it. */
+/** A lease of any client, as `leases` lists it. */
 export interface LeaseReport {
   readonly id: number;
   readonly ttlMs: number;
-  /** Until it ends if it is not kept, as far as the node that was asked knows. */
+  /** The time until it expires unless it is renewed, according to the responding node. */
   readonly remainingMs: number;
-  /** How many keys it has. */
+  /** The number of attached keys. */
   readonly keys: number;
 }
 
-/** Writes, under the lease, what is to be there as long as this process is. May be run many times. */
+/**
+ * Writes the keys that should exist while this process runs, attaching them to `lease`. It may run several
+ * times.
+ */
 export type RegisterFunction = (lease: Lease) => Promise<unknown> | unknown;
 
-/** What `keep` holds up. */
+/** A registration that `keep` maintains. */
 export interface Registration extends AsyncDisposable {
   /**
-   * The lease that it is under now; `undefined` between a loss and the next one, and for good when the
-   * `guard` has refused that.
+   * The current lease. `undefined` between losing one lease and getting the next, and permanently once the
+   * `guard` has failed.
    */
   readonly lease: Lease | undefined;
-  /** Ends it, and deletes what was registered. Never fails. */
+  /** Ends the registration and deletes its keys. Never fails. */
   close(): Promise<void>;
 }

@@ -1,5 +1,5 @@
-// Who the members are, asked of the leader and changed by it. Everything here may be asked again: the next
-// leader says of a change that was made that it is made.
+// Implements `kv.members`: lists and changes members through the leader. Every request is idempotent, because
+// a new leader reports success for a change that has already been made.
 
 import type { EngineAnswers, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
@@ -8,14 +8,14 @@ import { timeLeftMs } from '../time-left.js';
 import { idNamed, replacedIdNamed } from './names.js';
 import type { ClusterMember, Members } from './types.js';
 
-/** Each sends one request and gives its answer. */
+/** Each function sends one request and returns its response. */
 export interface MembersCalls {
   list(options: CallOptions): Promise<EngineAnswers['members']>;
   change(request: EngineChangeMember, options: CallOptions): Promise<EngineAnswers['changeMember']>;
   join(request: EngineJoin, options: CallOptions): Promise<EngineAnswers['join']>;
   /** The engine's clock. */
   nowMs(): number;
-  /** Of a call that sets none. */
+  /** The default timeout of a call. */
   readonly timeoutMs: number;
 }
 
@@ -54,7 +54,10 @@ export class MembersOfCluster implements Members {
     await this.#change({ change: 'transfer', nodeId: check.nodeIdOf(id) }, options);
   }
 
-  /** @internal For a node that joins: what it says of itself, and what makes it a member. */
+  /**
+   * @internal Sends a joining node's identity to the leader, and returns what the node needs to become a
+   * member.
+   */
   async join(request: Omit<EngineJoin, 'kind'>, options: CallOptions): Promise<EngineAnswers['join']> {
     return this.#calls.join({ kind: 'join', ...request }, options);
   }

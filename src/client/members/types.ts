@@ -1,51 +1,95 @@
-// The members of a cluster, as an application or an operator sees and changes them.
+// The public types for listing and changing cluster members.
 
 import type { CallOptions } from '../options.js';
 
 export interface ClusterMember {
-  /** Its name; with some digits behind it where another node had that name before. */
+  /** The node's name, with a suffix (`n3.1f0c77ab`) if an earlier node had the same name. */
   readonly id: string;
-  /** host:port of clients and other nodes. */
+  /** The `host:port` that clients and other nodes connect to. */
   readonly address: string;
   /**
-   * `voter`: one of those whose majority decides. `learner`: has the data and no vote, for good. `newcomer`:
-   * will vote once it has caught up. `joining`, `leaving`: while a change is under way.
+   * - `voter`: counts towards the quorum.
+   * - `learner`: replicates the data but does not vote.
+   * - `newcomer`: a learner that is promoted once it has caught up.
+   * - `joining`, `leaving`: gains or loses its vote in a membership change that is in progress.
    */
   readonly role: 'voter' | 'learner' | 'newcomer' | 'joining' | 'leaving';
   readonly isLeader: boolean;
-  /** Entries of the log that it has yet to get. */
+  /** The number of log entries that it has not yet received. */
   readonly entriesBehind: number;
-  /** What it waits for, or what is wrong with it, in words; empty when all is well. */
+  /** Describes what the member is waiting for or what is wrong with it. Empty if it is healthy. */
   readonly trouble: string;
 }
 
 /**
- * Who the members are. A node joins by itself (`kvorum start --join`). One change at a time: others wait for
- * it. Each call resolves when the change has taken effect, also when it had before, and may be repeated. They
- * fail with INVALID_ARGUMENT for a member that there is not; with CONFLICT, saying what to do, where the
- * cluster could not go on with the change; with UNAVAILABLE, TIMEOUT, ABORTED or CLOSED.
+ * Lists and changes the cluster's members. A node is added by starting it with `kvorum start --join`. Changes
+ * run one at a time. Each call is idempotent and resolves once the change has taken effect.
+ *
+ * Calls fail with INVALID_ARGUMENT for an unknown member; with CONFLICT, saying what to do, if the change
+ * would leave the cluster unable to operate; and with UNAVAILABLE, TIMEOUT, ABORTED or CLOSED.
  *
  * `id` is a member's id or its name: after `n3` was replaced by `n3.1f0c77ab`, `n3` means the new node.
  */
 export interface Members {
-  /** All of them, as the leader sees them. */
+  /**
+   * Lists all members, as the leader sees them.
+   *
+   * @example
+   * ```ts
+   * for (const { id, role, address } of await kv.members.list()) console.log(id, role, address);
+   * ```
+   */
   list(options?: CallOptions): Promise<readonly ClusterMember[]>;
 
-  /** Lets a learner or a newcomer vote, also where an even number votes then. */
+  /**
+   * Makes a learner or newcomer a voter, even if that results in an even number of voters.
+   *
+   * @example
+   * ```ts
+   * await kv.members.promote('n4');
+   * ```
+   */
   promote(id: string, options?: CallOptions): Promise<void>;
 
-  /** Ends the membership of a node for good, which stops then. What it holds counts for nothing any more. */
+  /**
+   * Removes a member permanently. The node stops, and its data no longer counts as a replica.
+   *
+   * @example
+   * ```ts
+   * await kv.members.remove('n3');
+   * ```
+   */
   remove(id: string, options?: CallOptions): Promise<void>;
 
-  /** `by`, which has joined, votes from now on, and `id` is no member any more: in one step. */
+  /**
+   * In one step, makes `by` a voter and removes `id`. The node `by` must have joined already.
+   *
+   * @example
+   * ```ts
+   * await kv.members.replace('n3', 'n4');
+   * ```
+   */
   replace(id: string, by: string, options?: CallOptions): Promise<void>;
 
   /**
-   * The member is reached at another address, host:port, from now on. Fails with CONFLICT unless the other
-   * voters that run are a majority, since the address may be wrong.
+   * Changes a member's address (`host:port`). Because the address may be wrong, this fails with CONFLICT
+   * unless the other running voters form a majority.
+   *
+   * @example
+   * ```ts
+   * await kv.members.move('n2', '10.0.0.12:7401');
+   * ```
    */
   move(id: string, address: string, options?: CallOptions): Promise<void>;
 
-  /** Another member leads, once it has applied its log. Fails with TIMEOUT when it does not take over. */
+  /**
+   * Transfers leadership to a member, once it has applied its log. Fails with TIMEOUT if it does not take
+   * over.
+   *
+   * @example
+   * ```ts
+   * await kv.members.transfer('n2');
+   * ```
+   */
   transfer(id: string, options?: CallOptions): Promise<void>;
 }

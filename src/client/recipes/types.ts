@@ -1,82 +1,112 @@
-// Locks and elections as callers see them.
+// The public types of locks, elections and queues.
 
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions, Guard, LeaseState, TakeOptions, WriteOptions } from '../options.js';
 
 /**
- * A lock that is held. Whoever holds it may be suspended, or cut off, for longer than others wait: then two
- * believe that they hold it. Give it as the `guard` of writes, or its `token` to what is written elsewhere:
- * each holder has a larger one than those before it.
+ * A held lock. If its holder is paused or disconnected for longer than the TTL, two processes can both
+ * believe that they hold it. To be safe, pass the lock as the `guard` of writes, and send its fencing `token`
+ * to external systems.
  */
 export interface Lock extends Guard, AsyncDisposable {
   readonly name: string;
-  /** The key by which it is held. */
+  /** The key that represents this holder. */
   readonly key: string;
-  /** Larger than that of every holder before: the revision at which it got its place in line. */
+  /**
+   * The fencing token, larger than that of every earlier holder. It is the revision at which this holder
+   * joined the wait queue.
+   */
   readonly token: Revision;
   readonly lease: LeaseState;
   /**
-   * Aborts when the lock is released, when the signal of its lease does, and when a write of this client
-   * fails by it as the guard. That somebody has deleted its key shows by such a write alone.
+   * Aborts when the lock is released, when its lease's signal aborts, or when a write of this client fails
+   * with the lock as its guard. If another client deletes the lock's key, only such a write reveals it.
    */
   readonly signal: AbortSignal;
-  /** Looks at the clock, as `isAlive` of a lease does. */
+  /** Whether the lock is still held. Checks the clock, like `isAlive` of a lease. */
   readonly isHeld: boolean;
   /**
-   * Lets the next one have it. May be called again. Fails as `put` does: then it is tried on until the lease
-   * ends. `await using` does the same and never fails.
+   * Releases the lock. Idempotent. Fails as `put` does, and the client then retries in the background until
+   * the lease ends. `await using` also releases the lock, but never fails.
+   *
+   * @example
+   * ```ts
+   * const lock = await kv.lock('locks/report');
+   * try {
+   *   await kv.put('report', 'done', { guard: lock });
+   * } finally {
+   *   await lock.release();
+   * }
+   * ```
    */
   release(options?: CallOptions): Promise<void>;
 }
 
-/** Called while the lock is held. `lock.signal` tells when that has ended before its time. */
+/** The function that `withLock` runs. `lock.signal` aborts if the lock is lost. */
 export type LockedFunction<T> = (lock: Lock) => Promise<T> | T;
 
-/** Leadership, from the election to its end. */
+/** One period of leadership in an election. Like a lock, it can be the `guard` of a write. */
 export type Term = Omit<Lock, 'release' | keyof AsyncDisposable>;
 
-/** Called for each term of this candidate: what it does should end when `term.signal` aborts. */
+/** The function that `lead` runs once per term. It should stop when `term.signal` aborts. */
 export type LeadFunction<T> = (term: Term) => Promise<T> | T;
 
-/** Who leads, as everybody sees it. */
+/** The leader of an election, as observers see it. */
 export interface Leader {
-  /** Of its term: give it to what only the leader may do. */
+  /** The fencing token of the leader's term. */
   readonly token: Revision;
   readonly leaseId: number;
-  /** With the value that it announces, and the key of its candidacy. */
+  /** The leader's election key, with the `value` that it announced. */
   readonly entry: Entry;
 }
 
-/** Something out of a queue, claimed for whoever took it. Nobody else has it while the lease lives. */
+/** A queue item claimed by this worker. No other worker can claim it while the lease is alive. */
 export interface Job extends Guard, AsyncDisposable {
-  /** What was put in. */
+  /** The item, with the value that was pushed. */
   readonly entry: Entry;
   readonly lease: LeaseState;
   /** Aborts when the claim is lost or its queue is disposed: another worker may have the job already. */
   readonly signal: AbortSignal;
   /**
-   * Takes it out of the queue for good. Fails with GUARD_FAILED when it was lost meanwhile, and as `txn`
-   * does. What belongs to the job can be written at the same moment with the job as the guard, or in a
-   * transaction that deletes `entry.keyText` and `key` itself.
+   * Removes the job from the queue. Fails with GUARD_FAILED if the claim was lost, and as `txn` does. To
+   * fence the job's own writes, pass the job as their `guard`. To commit them together with the removal, use
+   * a transaction that also deletes `entry.keyText` and `key`.
    */
   done(options?: WriteOptions): Promise<void>;
-  /** Lets somebody else have it. Without effect on one that is done. `await using` does the same. */
+  /**
+   * Returns the job to the queue for another worker. Does nothing after `done`. `await using` does the same.
+   */
   giveBack(options?: WriteOptions): Promise<void>;
 }
 
 /**
- * A queue that many may fill and many may work on. Disposing it gives back the jobs taken through this object,
- * and its pending and later `take` calls fail with CLOSED.
+ * A work queue for any number of producers and workers. Disposing it gives back the jobs taken through this
+ * object, and its pending and later `take` calls fail with CLOSED.
  */
 export interface Queue extends AsyncDisposable {
   readonly name: string;
-  /** Puts a value at its end. Fails as `txn` does, but never with RESULT_GONE. */
+  /**
+   * Appends a value to the queue. Fails as `txn` does, but never with RESULT_GONE.
+   *
+   * @example
+   * ```ts
+   * await kv.queue('queues/emails').push('ada@example.com');
+   * ```
+   */
   push(value: BytesLike, options?: WriteOptions): Promise<{ readonly revision: Revision }>;
   /**
-   * The oldest value that nobody works on; waits for one. Each is taken by one at a time, and again when that
-   * one dies: at least once in all. Fails with TIMEOUT after `waitMs`, with ABORTED, and as `lease` and
-   * `txn`.
+   * Claims the oldest unclaimed job, waiting for one if necessary. Delivery is at least once: if a worker
+   * dies, its job is delivered again. Fails with TIMEOUT after `waitMs`, with ABORTED, and as `lease` and
+   * `txn` do.
+   *
+   * @example
+   * ```ts
+   * await using emails = kv.queue('queues/emails');
+   * await using job = await emails.take();
+   * console.log('sending to', job.entry.text());
+   * await job.done();
+   * ```
    */
   take(options?: TakeOptions): Promise<Job>;
 }

@@ -1,42 +1,42 @@
-// What a transaction is made of, as callers write it. Each object says by its first field what it is about.
+// The public types of transactions. The first field of a step names its operation and holds its key.
 
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, LeaseLike, RangeSelection } from '../options.js';
 
-/** A value that must be equal, or one relation to it: `{ '!=': 'sold' }`, `{ '>': 3 }`. */
+/** A comparison: a plain value for equality, or one operator, as in `{ '!=': 'sold' }` or `{ '>': 3 }`. */
 export type Wanted<T> =
   T | { readonly '=': T } | { readonly '!=': T } | { readonly '<': T } | { readonly '>': T };
 
-/** What must hold. Of several fields, all must. */
+/** The conditions of a compare. All that are set must hold. */
 export interface CompareFields {
-  /** `false`: the key must not exist. */
+  /** Whether the key must exist (true) or must not exist (false). */
   readonly exists?: boolean | undefined;
-  /** Byte by byte. Holds of no key that does not exist, whatever is wanted. */
+  /** Compared byte by byte. Always false for a missing key, whatever the operator. */
   readonly value?: Wanted<BytesLike> | undefined;
-  /** 0 for a key that does not exist, as the three below. */
+  /** This field and the next three are 0 for a missing key. */
   readonly version?: Wanted<number> | undefined;
   readonly createRevision?: Wanted<Revision> | undefined;
   readonly modRevision?: Wanted<Revision> | undefined;
   readonly leaseId?: Wanted<number> | undefined;
 }
 
-/** Of one key, or of every key of a range; of a range without keys as of a key that does not exist. */
+/** A condition on one key or on every key in a range. An empty range is treated like a missing key. */
 export interface CompareOptions extends CompareFields, RangeSelection {
-  /** 1 .. 4,096 bytes. Not together with a range. */
+  /** 1 to 4,096 bytes. Cannot be combined with a range. */
   readonly key?: BytesLike | undefined;
 }
 
-/** What is written under a lease, or with a TTL. */
+/** The lease or TTL of a put within a transaction. */
 export interface LeasedStep {
   /**
-   * The key is deleted when this lease ends. When it has ended already, the transaction fails with
-   * LEASE_NOT_FOUND; with DENIED when somebody else was granted it. Default: none, also if the key had one.
+   * Attach the key to this lease. The transaction fails with LEASE_NOT_FOUND if the lease has ended, and with
+   * DENIED if it belongs to another user. Default: no lease, which detaches the key from any earlier one.
    */
   readonly lease?: LeaseLike | undefined;
   /**
-   * The key is deleted this long after the write, as with `put`. 1,000 .. 2,592,000,000 (30 days). Not together
-   * with `lease`. Default: the key does not expire.
+   * Delete the key this long after the write, as with `put`. 1,000 to 2,592,000,000 (30 days). Cannot be
+   * combined with `lease`. Default: the key does not expire.
    */
   readonly ttlMs?: number | undefined;
 }
@@ -44,53 +44,53 @@ export interface LeasedStep {
 export interface PutStep extends LeasedStep {
   readonly put: BytesLike;
   readonly value: BytesLike;
-  /** Tell what the key was before. Default false. */
+  /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
 
 export interface DeleteStep {
   /** A key, or a range of up to 10,000 keys. */
   readonly delete: BytesLike | RangeSelection;
-  /** Tell what the key was before; for a single key. Default false. */
+  /** Also return the deleted entry. For a single key only. Default false. */
   readonly previous?: boolean | undefined;
 }
 
-/** Adds to a number that is kept as text, up to 18 digits. A key that does not exist counts as 0. */
+/** Adds to an integer of up to 18 digits, stored as decimal text. A missing key counts as 0. */
 export interface IncrementStep {
   readonly increment: BytesLike;
-  /** An integer; below 0 to subtract. Default 1. */
+  /** An integer, negative to subtract. Default 1. */
   readonly by?: number | bigint | undefined;
-  /** Tell what the key was before. Default false. */
+  /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
 
-/** Keeps the smaller number; a key that does not exist gets it. */
+/** Stores the smaller of `value` and the key's current integer. A missing key is set to `value`. */
 export interface MinStep {
   readonly min: BytesLike;
   readonly value: number | bigint;
-  /** Tell what the key was before. Default false. */
+  /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
 
-/** As `MinStep`, with the larger number. */
+/** Stores the larger of `value` and the key's current integer. A missing key is set to `value`. */
 export interface MaxStep {
   readonly max: BytesLike;
   readonly value: number | bigint;
-  /** Tell what the key was before. Default false. */
+  /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
 
-/** Adds bytes at the end of a value, which may have up to 1 MiB then. */
+/** Appends bytes to a value. The result may be at most 1 MiB. */
 export interface AppendStep {
   readonly append: BytesLike;
   readonly value: BytesLike;
-  /** Tell what the key was before. Default false. */
+  /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
 
 /**
- * Writes a key that nobody else has: this prefix of up to 4,076 bytes, then 20 hexadecimal digits that say
- * when it was written. So such keys sort in the order in which they came.
+ * Writes a new, unique key: the given prefix (at most 4,076 bytes) followed by 20 hexadecimal digits that
+ * encode its position in history. Such keys sort in the order in which they were written.
  */
 export interface PutStampedStep extends LeasedStep {
   readonly putStamped: BytesLike;
@@ -103,14 +103,17 @@ export interface GetStep {
 
 export interface RangeStep {
   readonly range: RangeSelection & {
-    /** 1 or more; default: all, which must not be more than a transaction may read. */
+    /** At least 1. Default: the whole range, which must fit the transaction's read limit. */
     readonly limit?: number | undefined;
     readonly reverse?: boolean | undefined;
     readonly keysOnly?: boolean | undefined;
   };
 }
 
-/** A transaction in another one: judged by the state before both, done in its place. */
+/**
+ * A nested transaction. Its compares see the state before the outer transaction, and its steps run at this
+ * position.
+ */
 export interface TransactionStep {
   readonly transaction: Transaction;
 }
@@ -120,57 +123,60 @@ export type WriteStep =
 export type Step = WriteStep | GetStep | RangeStep | TransactionStep;
 
 export interface Transaction {
-  /** All must hold of the state before the transaction. Default: nothing has to. */
+  /** The conditions, all evaluated against the state before the transaction. Default: none. */
   readonly compare?: readonly CompareOptions[] | undefined;
-  /** Done when they do, in this order. */
+  /** The steps to run, in order, if all compares hold. */
   readonly success?: readonly Step[] | undefined;
-  /** Done when they do not. */
+  /** The steps to run otherwise. */
   readonly failure?: readonly Step[] | undefined;
 }
 
-/** What a step gave; empty for a put. */
+/** The result of one step. Empty for a plain put. */
 export interface StepResult {
   /**
-   * Of a get; `undefined` when the key did not exist. Of a step that changed a value or made a key: as it is
-   * then.
+   * For a get: the entry, or `undefined` if the key does not exist. For a step that computes a value or key:
+   * the resulting entry.
    */
   readonly entry?: Entry | undefined;
-  /** Of a step with `previous`; `undefined`: the key did not exist. */
+  /** For a step with `previous`: the earlier entry, or `undefined` if the key did not exist. */
   readonly previous?: Entry | undefined;
-  /** Of a range. */
+  /** For a range: its entries. */
   readonly entries?: readonly Entry[];
-  /** Of a range: it has further entries than `limit`. */
+  /** For a range: whether it has more entries than `limit`. */
   readonly more?: boolean;
-  /** Of a delete: keys. */
+  /** For a delete: the number of keys deleted. */
   readonly deleted?: number;
-  /** Of a transaction. */
+  /** For a nested transaction: its outcome. */
   readonly transaction?: TransactionOutcome;
 }
 
 export interface TransactionOutcome {
   /** Whether all compares held. */
   readonly succeeded: boolean;
-  /** Of each step of the branch that was taken, in order. */
+  /** One result per step of the branch that ran, in order. */
   readonly results: readonly StepResult[];
 }
 
 export interface TransactionResult extends TransactionOutcome {
-  /** The store's revision after the transaction: its own, if it changed anything. */
+  /**
+   * The store's revision after the transaction. It is a new revision only if the transaction changed
+   * something.
+   */
   readonly revision: Revision;
 }
 
 export interface IncrementResult {
   readonly revision: Revision;
-  /** The number as it is now; exact up to 2^53, beyond that the text of `entry` is. */
+  /** The new value. It is exact up to 2^53; beyond that, use `entry.text()`. */
   readonly value: number;
   readonly entry: Entry;
-  /** With the option `previous`: the key before; `undefined`: it did not exist. */
+  /** With the option `previous`: the earlier entry, or `undefined` if the key did not exist. */
   readonly previous?: Entry | undefined;
 }
 
 export interface BatchResult {
   readonly revision: Revision;
-  /** Keys deleted, by all deletes together. */
+  /** The total number of keys deleted. */
   readonly deleted: number;
 }
 
@@ -184,20 +190,23 @@ export interface TransactResult<T> {
   readonly revision: Revision;
 }
 
-/** What the function of a transaction reads and writes with. All reads are of one revision. */
+/** The reads and writes available to a `transact` function. All reads see one revision. */
 export interface TransactionScope {
   /**
-   * As `get` of the client; with what the transaction itself has written, whose entry has the modRevision 0.
-   * Fails as it does.
+   * Reads a key, including the transaction's own writes, which have `modRevision` 0. Fails as the client's
+   * `get` does.
    */
   get(key: BytesLike): Promise<Entry | undefined>;
-  /** The entries of a range of up to 10,000 keys, with what the transaction itself has written. */
+  /** Reads a range of up to 10,000 keys, including the transaction's own writes. */
   range(selection?: RangeStep['range']): Promise<Entry[]>;
-  /** Written when the function is done, and all or nothing of it. */
+  /** Buffers a put. All buffered writes are committed atomically after the function returns. */
   put(key: BytesLike, value: BytesLike, options?: LeasedStep): void;
-  /** As `put`. */
+  /** Buffers a delete. */
   delete(key: BytesLike): void;
 }
 
-/** May be run many times for one transaction: it should do nothing but read and write through its scope. */
+/**
+ * The function that `transact` runs. It may run several times, so it should have no side effects outside
+ * `scope`.
+ */
 export type TransactionFunction<T> = (scope: TransactionScope) => Promise<T> | T;

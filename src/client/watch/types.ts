@@ -1,4 +1,4 @@
-// What watches and views give.
+// The public types of watches and live views.
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../../kv/commands.js';
@@ -6,14 +6,14 @@ import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions, WatchPosition } from '../options.js';
 import { printableBytes, showFields } from '../printable.js';
 
-/** One change of one key. */
+/** A put or delete of one key. */
 export class WatchEvent {
   readonly kind: 'put' | 'delete';
-  /** That wrote or deleted it; of an entry that was there before, as in a resync, its own `modRevision`. */
+  /** The revision of the change. In a resync, the entry's `modRevision`. */
   readonly revision: Revision;
-  /** As it was written; `undefined`: the key was deleted. */
+  /** The entry that was written, or `undefined` for a delete. */
   readonly entry: Entry | undefined;
-  /** With the option `previous`: as it was before; `undefined`: it did not exist. */
+  /** With the option `previous`: the entry before the change, or `undefined` if the key did not exist. */
   readonly previous: Entry | undefined;
   readonly #key: ByteString;
 
@@ -31,12 +31,12 @@ export class WatchEvent {
     this.#key = key;
   }
 
-  /** The key's bytes. A new array at each call. */
+  /** The key's bytes. Each access returns a new array. */
   get key(): Uint8Array {
     return fromByteString(this.#key);
   }
 
-  /** The key as UTF-8 text. Bytes that are not UTF-8 become U+FFFD. */
+  /** The key decoded as UTF-8. Invalid bytes become U+FFFD. */
   get keyText(): string {
     return this.entry?.keyText ?? Buffer.from(this.#key, 'latin1').toString('utf8');
   }
@@ -53,94 +53,110 @@ export class WatchEvent {
   }
 }
 
-/** What one revision did to the keys of a watch; or what there is, where no change can be told. */
+/** The changes of one revision to the watched keys or, in a resync, their current state. */
 export interface WatchBatch {
   /**
-   * `changes`: they follow on everything that was given before. `resync`: they do not; the events are all
-   * entries there are, as puts, and what is not among them does not exist any more.
+   * - `changes`: the events continue from the previous batch without a gap.
+   * - `resync`: the events list all existing entries as puts. A key that is not listed no longer exists.
    */
   readonly kind: 'changes' | 'resync';
   readonly revision: Revision;
   readonly events: readonly WatchEvent[];
   /**
-   * The next batch goes on with the same revision, or the same set. A set that is cut off is followed by
-   * another one, from its beginning: then `isFirst` is true again.
+   * Whether the next batch continues the same revision or resync. An interrupted resync starts over, with
+   * `isFirst` true again.
    */
   readonly more: boolean;
-  /** Nothing of the same revision, or the same set, was given before. */
+  /** Whether this is the first batch of its revision or resync. */
   readonly isFirst: boolean;
   /**
-   * Of a resync. `current`: it was asked for. `compacted`: history is gone. `restored`: the cluster was
-   * restored from a backup, so changes that were given may be undone; known by a leap of 2^31 revisions or
-   * more.
+   * The reason for a resync.
+   *
+   * - `current`: the option `current` requested it.
+   * - `compacted`: the watch's position has been compacted.
+   * - `restored`: the cluster was restored from a backup, so changes already delivered may have been undone.
+   *   This is detected by a jump of at least 2^31 revisions.
    */
   readonly reason: 'current' | 'compacted' | 'restored' | undefined;
-  /** Give it to `startAfter`, in whatever process, to go on behind this batch. */
+  /** Pass this as `startAfter`, in any process, to resume after this batch. */
   readonly position: WatchPosition;
 }
 
 export interface WatchStatus {
   /**
-   * `live`: changes arrive as they happen. `catchingUp`: there are more that have not arrived. `stalled`: no
-   * node that knows what is newest can be heard now; another one is looked for. `ended`: nothing will arrive.
+   * - `live`: changes arrive as they happen.
+   * - `catchingUp`: older changes are still arriving.
+   * - `stalled`: no up-to-date node is responding, and the client is looking for one.
+   * - `ended`: nothing more will arrive.
    */
   readonly state: 'live' | 'catchingUp' | 'stalled' | 'ended';
-  /** Everything through here has arrived; 0: nothing has. */
+  /** All changes up to this revision have arrived. 0 if nothing has arrived yet. */
   readonly revision: Revision;
 }
 
-/** A watch that is open: iterate over it once. It is closed when the loop ends, however that ends. */
+/** An open watch. Iterate over it once; it closes when the loop ends for any reason. */
 export interface Watch extends AsyncIterableIterator<WatchBatch>, AsyncDisposable {
-  /** The revision behind which it begins, once a node has said so. Rejects when the watch ends before. */
+  /**
+   * Resolves with the revision after which the watch starts, once a node confirms it. Rejects if the watch
+   * ends first.
+   */
   readonly started: Promise<Revision>;
   readonly status: WatchStatus;
   /**
-   * Behind the last batch that was taken, or farther, where what came since changed no key of the watch: to
-   * go on from in another process. `undefined` before it is known where the watch begins.
+   * The position to resume from: after the last batch that was read, or later if no watched key has changed
+   * since. `undefined` until the starting point is known.
    */
   readonly position: WatchPosition | undefined;
-  /** Ends the loop, after what has arrived. */
+  /** Closes the watch. The loop ends after the batches that have already arrived. */
   close(): void;
 }
 
-/** Changes that were asked for, in the order in which a watch gives them. */
+/** One page of changes from `changesSince`, in the order in which a watch delivers them. */
 export interface ChangesPage {
   readonly events: readonly WatchEvent[];
-  /** Ask on from here. */
+  /** Pass this to the next `changesSince` call. */
   readonly position: WatchPosition;
-  /** There are further changes now. */
+  /** Whether more changes are already available. */
   readonly more: boolean;
 }
 
-/** What has changed in a view since its reader was told last: each key once, as it was then and is now. */
+/** The changes to a live view since the reader's previous iteration, coalesced to one event per key. */
 export interface LiveChanges {
-  /** Of the view. */
+  /** The view's revision. */
   readonly revision: Revision;
-  /** With `previous`, always. */
+  /** The events, which always include `previous`. */
   readonly events: readonly WatchEvent[];
 }
 
-/** The entries of a range, as the store had them at `revision`; it follows what is written. */
+/** An in-memory copy of a range as of `revision`, kept up to date by a watch. */
 export interface LiveView extends Iterable<Entry>, AsyncDisposable {
-  /** Entries. */
+  /** The number of entries. */
   readonly size: number;
-  /** All entries are of this moment. */
+  /** The revision that all entries reflect. */
   readonly revision: Revision;
-  /** Whether it still hears what is newest. A view that has ended keeps what it had, and grows old. */
+  /** The state of the underlying watch. A view that has ended keeps its entries, which become stale. */
   readonly status: WatchStatus;
-  /** `undefined`: the key does not exist, or is not of the range. */
+  /** Returns the entry, or `undefined` if the key does not exist or is outside the view's range. */
   get(key: BytesLike): Entry | undefined;
   has(key: BytesLike): boolean;
   /**
-   * Resolves when the view has everything through a revision: what a write gave, so that it can be seen here.
-   * Where that changed no key of the range it takes up to 2 s. Fails with TIMEOUT, ABORTED or CLOSED.
+   * Resolves when the view has reached a revision. Pass the revision of a write to read that write from the
+   * view. If the write changed no key in the range, this takes up to 2 s. Fails with TIMEOUT, ABORTED or
+   * CLOSED.
+   *
+   * @example
+   * ```ts
+   * await using flags = await kv.live({ prefix: 'flags/' });
+   * const { revision } = await kv.put('flags/dark-mode', 'on');
+   * await flags.reached(revision);
+   * ```
    */
   reached(revision: Revision, options?: CallOptions): Promise<void>;
-  /** In byte order of the keys. */
+  /** Iterates over the entries in byte order of the keys. */
   [Symbol.iterator](): IterableIterator<Entry>;
   /**
-   * What changes from now on. A reader that is slow is told each key once, however often it has changed. Ends
-   * when the view is closed; fails when it cannot go on.
+   * Yields the changes from now on. A slow reader gets one event per key, however often the key changed.
+   * Iteration ends when the view is closed, and fails if its watch fails.
    */
   changes(): AsyncIterableIterator<LiveChanges>;
   close(): void;
