@@ -1,12 +1,11 @@
-// Everything a node hears from outside runs contained: timers, the store's and the disk's
-// completions, as the network's events do. An error that escapes stops this node, not the process that may
-// hold several of them, and after the node's end nothing is heard any more, so nothing more is written
-// either.
+// The node's error boundary: wraps timer, network, store and disk callbacks. An uncaught error stops this
+// node but not the process, which may host several. After the node has stopped no callback runs, so nothing
+// more is written.
 
 import type { Disk, DiskFile, Done, NetworkHandler, NodeTimers } from '../base/env.js';
 import type { OpenStore, Stores } from '../kv/store.js';
 
-/** Runs a piece of work, unless the node has ended; stops the node when it throws. */
+/** Runs `run` unless the node has stopped, and stops the node if it throws. */
 export type Contain = (run: () => void) => void;
 
 export function containTimers(timers: NodeTimers, contain: Contain): NodeTimers {

@@ -1,6 +1,6 @@
-// How a node is reached: its network, its certificates, and a second address for health checks where that is
-// wanted. Without TLS a node must listen for its own machine only, unless the operator has said otherwise:
-// the log, the status and the metrics repeat that then.
+// A node's listeners: the main network endpoint with its certificates, and an optional second address for
+// health checks. Without TLS a node listens only on loopback unless the operator opts out, which the log,
+// status and metrics then report.
 
 import type { Report } from '../base/env.js';
 import { startupEarlyMs } from '../certificates/credentials.js';
@@ -20,7 +20,7 @@ export interface EntranceOptions {
   readonly nodeId: string;
   /** host:port. */
   readonly listen: string;
-  /** host:port of a second address for health checks; `undefined`: there is none. */
+  /** The host:port of a separate health check listener, if any. */
   readonly health: string | undefined;
   readonly tls: TlsConfig | undefined;
   readonly passphrase: string | undefined;
@@ -33,25 +33,25 @@ export interface EntranceParts {
   readonly routes: () => HttpRoutes;
 }
 
-/** What was read, and the version that its files had before. */
+/** A TLS policy, and the version of its files taken before they were read. */
 export interface LoadedTls {
   readonly policy: TlsPolicy;
   readonly version: string;
 }
 
-/** What health checks may ask for without a certificate. */
+/** The paths that the health check listener serves without a certificate. */
 const openPages = ['/livez', '/readyz'] as const;
 
 export class Entrance {
   readonly network: WebSocketNetwork;
   readonly certificates: OwnCertificates | undefined;
-  /** Other machines may reach the address, and nobody has to prove who he is. */
+  /** The address is not loopback and clients are not authenticated. */
   readonly isOpen: boolean;
   private readonly options: EntranceOptions;
   private readonly parts: EntranceParts;
   private health: HealthListener | undefined;
 
-  /** `loaded`: what `loadTls` gives for these options. */
+  /** `loaded` is the result of `loadTls` for these options. */
   constructor(options: EntranceOptions, loaded: LoadedTls | undefined, parts: EntranceParts) {
     const { listen, tls } = options;
     const { limits, report, routes } = parts;
@@ -78,14 +78,14 @@ export class Entrance {
     this.certificates = new OwnCertificates(parameters, loaded.policy, loaded.version);
   }
 
-  /** What is wrong, for the status; empty when nothing is. */
+  /** Warnings for the status; empty if there are none. */
   get trouble(): string {
     const own = this.certificates?.trouble ?? '';
     if (own !== '' || !this.isOpen) return own;
     return `whoever reaches ${this.options.listen} reads and writes: clients show no certificate`;
   }
 
-  /** Rejects with `CONFIG`, naming the address and what to do, when one cannot be listened on. */
+  /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */
   async listen(): Promise<void> {
     const { listen, health } = this.options;
     const { report, limits, routes } = this.parts;
@@ -110,8 +110,8 @@ export class Entrance {
 }
 
 /**
- * `undefined` without TLS. Throws `CONFIG` for files that cannot be used, and for an address that others may
- * reach without TLS, unless the operator wants that.
+ * Returns `undefined` without TLS. Throws `CONFIG` for unusable files, and for a non-loopback address without
+ * TLS unless `isInsecure` is set.
  */
 export function loadTls(options: EntranceOptions): LoadedTls | undefined {
   const { nodeId, listen, tls, isInsecure } = options;

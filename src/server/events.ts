@@ -1,7 +1,6 @@
-// Everything that happens in a node and that somebody outside may want to know: the people who operate it,
-// its metrics, the simulator, a chaos run. Lines of the log, counters, coverage marks and planned crashes are
-// made from these, never from one another, and nothing in a node is decided by who listens. How an event
-// reads is said in one place (operate/event-lines.ts).
+// The events that a node reports to operators, metrics, the simulator and chaos runs. Log lines, counters,
+// coverage points and planned crashes all derive from these events, never from one another, and listeners
+// never affect the node's behaviour. The log messages are in operate/event-lines.ts.
 
 import type { LinkId, Millis, NodeEnv, NodeId } from '../base/env.js';
 import type { Contradiction } from '../raft/io.js';
@@ -11,30 +10,30 @@ import type { StorageEvent } from '../storage/events.js';
 import type { Damage, Noted } from '../storage/folder/damage.js';
 import type { TransportEvent } from '../transport/events.js';
 
-/** The verification of the stored data while the node runs. */
+/** Background verification of the stored data. */
 type ScrubEvent =
   | { readonly kind: 'scrubStarted'; readonly isRequested: boolean }
   | { readonly kind: 'scrubCompleted'; readonly verifiedBytes: number; readonly durationMs: Millis }
-  /** It ended without a result. */
+  /** The scrub ended without a result. */
   | { readonly kind: 'scrubInterrupted'; readonly error: string }
   | { readonly kind: 'scrubFoundCorruption'; readonly problem: string };
 
-/** From the start of the process to its end. */
+/** Process startup and shutdown. */
 type ProcessEvent =
   | {
       readonly kind: 'nodeStarted';
-      /** What others are told, and where it binds. */
+      /** The advertised address; `listen` is the bound one. */
       readonly address: string;
       readonly listen: string;
       readonly dataDirectory: string;
     }
-  /** The own name is not known yet; it is asked for again. */
+  /** The listen host name does not resolve yet; the lookup is retried. */
   | { readonly kind: 'ownNameUnknown'; readonly listen: string; readonly error: string }
-  /** How many of the descriptors that this process may have are for whom. */
+  /** How the process's file descriptors are divided. */
   | {
       readonly kind: 'descriptorsPlanned';
       readonly clientsMax: number;
-      /** That is what the settings say; else it is what the limit leaves. */
+      /** `clientsMax` is the configured value, not lowered by the descriptor limit. */
       readonly isWhole: boolean;
       readonly strangersMax: number;
       readonly reserved: number;
@@ -47,38 +46,38 @@ type ProcessEvent =
       readonly code: string;
       readonly message: string;
       readonly stack: string;
-      /** The disk, or its quota, had no room for what the node could not do without. */
+      /** An essential write failed because the disk was full or over its quota. */
       readonly isOutOfSpace: boolean;
     }
-  /** The end waits for the disk; the data folder stays locked until it answers. */
+  /** Shutdown is waiting for disk I/O. The data directory stays locked until it completes. */
   | { readonly kind: 'diskUnanswered' }
   | { readonly kind: 'folderNotClosed'; readonly error: string }
-  /** The log had no room for them; now it has. */
+  /** Log lines were dropped while the buffer was full. Reported once it has space again. */
   | { readonly kind: 'logLinesLost'; readonly lines: number };
 
-/** How a node becomes part of its cluster. */
+/** Cluster bootstrap. */
 type FormingEvent =
   | { readonly kind: 'formingWaits'; readonly missing: readonly NodeId[] }
-  /** Takes part: after forming, after a restart, and on each new store and log. */
+  /** A replica started: after bootstrap, after a restart, or on a new store and log. */
   | { readonly kind: 'replicaStarted'; readonly clusterId: string }
   | { readonly kind: 'fileListsNoMember'; readonly nodeId: NodeId }
   | {
       readonly kind: 'fileMovesMember';
       readonly nodeId: NodeId;
-      /** The address of the cluster file, and the one at the first start. */
+      /** The address in the cluster file; `formed` is the one recorded in the data directory. */
       readonly file: string;
       readonly formed: string;
     };
 
-/** The cluster file, while the node runs. */
+/** Configuration and certificates of a running node. */
 type FileEvent =
   | { readonly kind: 'clusterFileRead' }
-  /** It changed nothing. */
+  /** The reload failed and changed nothing. */
   | { readonly kind: 'clusterFileRefused'; readonly error: string }
   | { readonly kind: 'memberMoved'; readonly nodeId: NodeId; readonly from: string; readonly to: string }
-  /** What this node proves itself with was read again. */
+  /** The node's certificates were reloaded. */
   | { readonly kind: 'certificatesRead'; readonly daysLeft: number }
-  /** It changed nothing. */
+  /** The reload failed and the previous certificates stay in use. */
   | { readonly kind: 'certificatesRefused'; readonly error: string }
   /** With `authority` (its subject) and `fingerprint`, a CA certificate expires; without, the node's own. */
   | {
@@ -87,26 +86,28 @@ type FileEvent =
       readonly authority?: string;
       readonly fingerprint?: string;
     }
-  /** Whoever reaches the address is heard. */
+  /** Client authentication is off on a non-loopback address. */
   | { readonly kind: 'listensInTheOpen'; readonly listen: string }
-  /** Clients must show certificates now, or from the next start on: what nobody owns goes. */
+  /**
+   * Client certificates are required, now or after the next restart, so leases without an owner are revoked.
+   */
   | { readonly kind: 'anonymousLeasesEnd'; readonly leases: number; readonly isAtRestart: boolean }
-  /** What it says otherwise than at the start, and is not taken before the next one. */
+  /** Changed settings that take effect only after a restart. */
   | { readonly kind: 'settingsNeedRestart'; readonly settings: readonly string[] };
 
-/** Members do not hold the same: an alarm. */
+/** Alarms about members whose data has diverged. */
 type DivergenceEvent =
-  /** A member's committed entry is not in its leader's log; told by both, and the member stops. */
+  /** A member's committed entry is missing from its leader's log. Both report it, and the member stops. */
   | { readonly kind: 'historiesDiffer'; readonly contradiction: Contradiction }
-  /** After the same entry members have other state hashes; told by each one that has compared. */
+  /** Members have different state hashes after the same entry. Reported by each member that compared them. */
   | { readonly kind: 'stateHashesDiffer'; readonly difference: HashDifference }
   | { readonly kind: 'stateHashesAgree'; readonly index: LogIndex };
 
-/** Damage of a disk, and what is done about it. */
+/** Disk corruption and its repair. */
 type DamageEvent =
   | { readonly kind: 'damageNoted'; readonly damage: Noted }
   | { readonly kind: 'damageNotNoted'; readonly damage: Noted; readonly error: string }
-  /** At its start a member takes its log or store for damaged, and waits for the others. */
+  /** At startup the member found its log or store corrupt, and waits for its peers. */
   | {
       readonly kind: 'damageFound';
       readonly damage: Damage;
@@ -115,9 +116,9 @@ type DamageEvent =
       readonly missing: readonly NodeId[];
     }
   | { readonly kind: 'repairWaits'; readonly missing: readonly NodeId[]; readonly damaged: readonly NodeId[] }
-  /** Everybody was heard, and too many have lost their data. */
+  /** All members have responded, and too many have lost their data. */
   | { readonly kind: 'repairImpossible'; readonly damaged: readonly NodeId[] }
-  /** All others were heard: what is damaged is replaced from here on. */
+  /** All required members have responded, so the corrupt data is now replaced. */
   | { readonly kind: 'repairBegins'; readonly what: Damage['what']; readonly term: Term }
   | { readonly kind: 'storeRebuildStarted'; readonly store: string; readonly bytes: number }
   | { readonly kind: 'storeRebuilt'; readonly store: string; readonly tookMs: Millis }
@@ -133,7 +134,7 @@ type DamageEvent =
   | { readonly kind: 'peerReset'; readonly peer: NodeId };
 
 type LeadershipEvent =
-  /** This node asks the others for their votes. */
+  /** This node became a candidate. */
   | { readonly kind: 'electionBegun'; readonly term: Term }
   | {
       readonly kind: 'leaderChanged';
@@ -141,18 +142,18 @@ type LeadershipEvent =
       readonly term: Term;
       readonly isLeader: boolean;
     }
-  /** The disk of this node, which leads, is nearly full: another member is to lead. */
+  /** The leader's disk is nearly full, so it transfers leadership. */
   | { readonly kind: 'handsOverForRoom' }
-  /** There is none for longer than an election takes: what stands in the way, as this node sees it. */
+  /** There has been no leader for longer than an election takes. `reasons` is this node's diagnosis. */
   | { readonly kind: 'noLeader'; readonly forMs: Millis; readonly reasons: string };
 
-/** Slow, not dead: what an operator should know before it is worse. */
+/** Early warnings about a slow disk or network. */
 type SlownessEvent =
   | { readonly kind: 'diskSlow'; readonly syncMs: Millis }
   /** One sync has been under way for longer than `raft.diskHungMs`. */
   | { readonly kind: 'diskHung'; readonly forMs: Millis }
   | { readonly kind: 'diskQuick' }
-  /** More than a third of the shortest election timeout. */
+  /** The round trip exceeds a third of the minimum election timeout. */
   | {
       readonly kind: 'roundTripLong';
       readonly peer: NodeId;
@@ -161,20 +162,20 @@ type SlownessEvent =
     };
 
 type MembersEvent =
-  /** An entry that says who they are was applied. */
+  /** A configuration entry was applied. */
   | {
       readonly kind: 'membersChanged';
       readonly index: LogIndex;
       readonly voters: readonly NodeId[];
       readonly learners: readonly NodeId[];
     }
-  /** This node was asked for a change, and does not propose it. */
+  /** This node rejected a membership change request. */
   | { readonly kind: 'memberChangeRefused'; readonly code: string; readonly reason: string };
 
 type FormatEvent =
-  /** The state of this member went to another format level. */
+  /** This member's state moved to a higher format level. */
   | { readonly kind: 'formatRaised'; readonly from: number; readonly to: number; readonly index: LogIndex }
-  /** This node was asked to raise it, and does not propose that. */
+  /** This node rejected a format upgrade request. */
   | {
       readonly kind: 'formatRaiseRefused';
       readonly level: number;
@@ -185,7 +186,7 @@ type FormatEvent =
 type SpaceEvent =
   | { readonly kind: 'diskNearlyFull'; readonly freeBytes: number }
   | { readonly kind: 'diskHasRoom'; readonly freeBytes: number }
-  /** While it is so, each look at the disk: no snapshot is received. */
+  /** Reported at each disk check while there is too little space to receive a snapshot. */
   | { readonly kind: 'stagingRoomLow'; readonly freeBytes: number; readonly keptFreeBytes: number }
   | { readonly kind: 'stagingHasRoom'; readonly freeBytes: number; readonly keptFreeBytes: number };
 
@@ -196,26 +197,26 @@ type LinkEvent =
       readonly code: string;
       readonly message: string;
     }
-  /** A member reaches this node and is not reached where this node's file says it is. */
+  /** A member connects to this node but is unreachable at its configured address. */
   | {
       readonly kind: 'memberElsewhere';
       readonly peer: NodeId;
-      /** Where it is dialed in vain, and the host that it dials from. */
+      /** The unreachable address; `from` is the host that the member connects from. */
       readonly dialed: string;
       readonly from: string;
     }
-  /** Two processes of one member are alive: its data folder was copied. */
+  /** Two processes run as the same member, so its data directory was copied. */
   | { readonly kind: 'peerTwice'; readonly peer: NodeId }
-  /** A message named a term too far above all that is known: a wrong bit, rather than elections. */
+  /** A message carried an implausibly high term, more likely from a bit flip than from elections. */
   | { readonly kind: 'termRefused'; readonly peer: NodeId; readonly term: Term; readonly known: Term }
-  /** A frame for a client was made that has no bytes. */
+  /** A frame for a client could not be encoded. */
   | {
       readonly kind: 'frameNotEncoded';
       readonly link: LinkId;
       readonly frame: string;
       readonly reason: string;
     }
-  /** A topic did to a stream what no topic may do. */
+  /** A topic violated the stream interface. */
   | { readonly kind: 'streamFailed'; readonly topic: string; readonly reason: string }
   | {
       readonly kind: 'clientClosed';
@@ -224,17 +225,17 @@ type LinkEvent =
       readonly message: string;
     };
 
-/** Watches that are not live. */
+/** Unsynced watchers. */
 type WatchEvent =
-  /** One was, and its client did not read what came, or came faster than memory holds it. */
+  /** A watcher became unsynced: its client read too slowly, or events exceeded the memory limit. */
   | { readonly kind: 'watchFellBehind' }
-  /** A piece of history was read once for so many, of which so many have everything now. */
+  /** One batch of history was read for `watches` watchers, of which `caughtUp` are now synced. */
   | { readonly kind: 'historyTold'; readonly watches: number; readonly caughtUp: number };
 
-/** At the leader, which sends. */
+/** Snapshot transfer, on the sending leader. */
 type SnapshotSendEvent =
   | { readonly kind: 'snapshotSendBegun'; readonly peer: NodeId; readonly sendingId: number }
-  /** The peer holds it durably. */
+  /** The peer has stored the snapshot durably. */
   | {
       readonly kind: 'snapshotDelivered';
       readonly peer: NodeId;
@@ -250,7 +251,7 @@ type SnapshotSendEvent =
       readonly reason: string;
     };
 
-/** At the member that receives. `peer` sends. */
+/** Snapshot transfer, on the receiver. `peer` is the sender. */
 type SnapshotReceiveEvent =
   | {
       readonly kind: 'snapshotOffered';
@@ -258,7 +259,7 @@ type SnapshotReceiveEvent =
       readonly sendingId: number;
       readonly index: LogIndex;
     }
-  /** Refused: the own log and store have it all. */
+  /** The offer was declined because the local log and store already cover it. */
   | { readonly kind: 'snapshotOfferUnneeded'; readonly peer: NodeId; readonly index: LogIndex }
   | {
       readonly kind: 'snapshotReceiveFailed';
@@ -273,19 +274,19 @@ type SnapshotReceiveEvent =
   | { readonly kind: 'stagingNotEnded'; readonly error: string }
   | { readonly kind: 'stagingRemoved'; readonly why: 'idle' | 'unneeded' };
 
-/** What replaces log and store. */
+/** Snapshot installation, which replaces the log and the store. */
 type InstallEvent =
-  /** The replica ends: another one takes its place from here on. */
+  /** The current replica stops, and a new one follows. */
   | ({ readonly kind: 'snapshotInstalling' } & Staged)
   | ({ readonly kind: 'snapshotInstalled' } & Staged)
-  /** It arrived, and the log has come as far by itself. */
+  /** The snapshot arrived, but the log has caught up in the meantime. */
   | { readonly kind: 'snapshotUnneeded'; readonly index: LogIndex }
   | { readonly kind: 'snapshotUnusable'; readonly store: string; readonly error: string }
   | { readonly kind: 'installHasNoRoom'; readonly store: string; readonly error: string }
   | { readonly kind: 'snapshotNotRemoved'; readonly error: string }
   | { readonly kind: 'unusedStoreNotRemoved'; readonly error: string };
 
-/** A snapshot that is whole, in the store of this name. */
+/** A complete snapshot in the named store. */
 interface Staged {
   readonly store: string;
   readonly index: LogIndex;
@@ -294,7 +295,7 @@ interface Staged {
 
 export interface StagingFailure {
   readonly error: string;
-  /** Where, as the store says it. */
+  /** The details of the store's error, which locate the failure. */
   readonly details: Readonly<Record<string, unknown>>;
 }
 
@@ -323,5 +324,5 @@ export type NodeEventKind = NodeEvent['kind'];
 /** The event of one kind. */
 export type EventOf<K extends NodeEventKind> = Extract<NodeEvent, { readonly kind: K }>;
 
-/** What the code of a node knows of the outside, and where it tells what happens. */
+/** A node's environment: its access to the outside world and the sink for its events. */
 export type ServerEnv = NodeEnv<NodeEvent>;

@@ -1,19 +1,18 @@
-// The node's own address when it starts: who may be heard there, and the wait for a name that is not known
-// yet.
+// Checks that the listen address is safe to expose, and waits at startup for its host name to resolve.
 
 import type { Report } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { splitAddress } from './config/address.js';
 import type { NodeEvent } from './events.js';
 
-/** How often the own name is asked for while it is not known, and for how long in all. */
+/** The retry interval and, below, the total wait for the listen host name to resolve. */
 const nameRetryMs = 500;
 const nameWaitMs = 60_000;
 const unknownName: ReadonlySet<string> = new Set(['ENOTFOUND', 'EAI_AGAIN']);
 
 /**
- * A name that is made for the node by what starts it (a container's, say) may be known only after the node
- * runs: asks again for a while, then rejects as the network does.
+ * A host name assigned by an orchestrator, such as a container's, may resolve only after the node has
+ * started. Retries for up to `nameWaitMs`, then rejects with the network's error.
  */
 export async function listenOnceKnown(
   tryToListen: () => Promise<unknown>,
@@ -34,16 +33,13 @@ export async function listenOnceKnown(
   }
 }
 
-/** Only programs of this machine get there. */
+/** Whether the address is reachable only from this machine. */
 export function isLoopback(address: string): boolean {
   const { host } = splitAddress(address);
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }
 
-/**
- * Throws `CONFIG` for an address that others may reach and where nobody would prove who he is, unless that is
- * wanted.
- */
+/** Throws `CONFIG` for a non-loopback address without TLS, unless `isInsecure` is set. */
 export function checkExposure(listen: string, hasTls: boolean, isInsecure: boolean): void {
   if (hasTls || isInsecure || isLoopback(listen)) return;
   const fact = `${listen} can be reached from other machines, and without TLS whoever does reads and writes`;

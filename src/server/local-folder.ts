@@ -1,5 +1,4 @@
-// What commands do with the data folder of a node on the same machine, by its path. The node may be running:
-// nothing is written.
+// Read-only access to a local node's data directory for CLI commands. The node may be running.
 
 import { KvorumError } from '../base/errors.js';
 import { refuseLegacyDirectory } from '../legacy/directory.js';
@@ -24,8 +23,8 @@ export function checkNoMemberAt(dataDirectory: string): void {
 }
 
 /**
- * A token that lets a node join: who can read the secret of the cluster there is one who may let others in.
- * Throws `INVALID_ARGUMENT` for a time that is too long, `CONFIG` where no member has its folder.
+ * Creates a join token. Read access to the cluster secret in the data directory is the authorization. Throws
+ * `INVALID_ARGUMENT` if the TTL is too long, and `CONFIG` if the directory is not a member's.
  */
 export function makeJoinToken(dataDirectory: string, lifeMs: number = tokenLife.defaultMs): string {
   if (lifeMs > tokenLife.maxMs) {

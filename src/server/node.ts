@@ -1,6 +1,6 @@
-// One node from its start to its end: opens what the disk holds, becomes part of a cluster at the first
-// start, takes part, and closes. All input reaches it through `handler` and timers; an error that escapes
-// stops the node, because a node that does not understand its own state must not answer for it.
+// One node from start to stop: wires together its lifecycle, peers, clients and services. All input arrives
+// through `handler` and timers. An uncaught error stops the node, because it must not serve from a state it
+// does not understand.
 
 import type { NetworkHandler, NodeId } from '../base/env.js';
 import { assertNever } from '../base/assert.js';
@@ -38,45 +38,45 @@ import { figuresOf, type SnapshotFigures } from './snapshots/figures.js';
 
 export interface NodeOptions {
   readonly env: ServerEnv;
-  /** Where its events are counted, for metrics; what happens around it may be counted there too. */
+  /** Event counters for metrics, which the surrounding server may share. */
   readonly events?: EventCounts;
-  /** Its id among the members. */
+  /** The member id. */
   readonly nodeId: NodeId;
-  /** In its data folder, when that is another one. */
+  /** The name in the data directory, if it differs from `nodeId`. */
   readonly name?: string | undefined;
   readonly view: ClusterView;
   readonly config: NodeConfig;
   readonly stores: Stores;
-  /** What streams can be of besides the node's own topics. */
+  /** Stream topics in addition to the built-in ones. */
   readonly topics?: StreamTopics;
-  /** What the cluster is called, for backups of it. */
+  /** The cluster name written to backups. */
   readonly clusterName?: string | undefined;
-  /** The name of the cluster whose certificates members show; `undefined`: they show none. */
+  /** The cluster name that peer certificates must carry; `undefined` without TLS. */
   readonly certifiedCluster?: string | undefined;
-  /** What is wrong around the node, such as its certificate, in words; empty when nothing is. */
+  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly trouble?: () => string;
-  /** What this node can work with. */
+  /** The formats that this build supports. */
   readonly software: Software;
   readonly version: string;
   readonly pid: number;
-  /** The node has ended: `undefined` after `stop`, otherwise what ended it. Called once. */
+  /** Called once when the node has stopped: with `undefined` after `stop`, otherwise with the fatal error. */
   readonly onStopped: (error: Error | undefined) => void;
 }
 
 export interface NodeGauges {
-  /** By kind. */
+  /** Open connections by kind. */
   readonly connections: Readonly<Record<'client' | 'peerDialed' | 'peerAccepted', number>>;
   readonly pendingWrites: number;
   readonly pendingReads: number;
-  /** Answered so far by a lease. */
+  /** Reads served under the leader lease so far. */
   readonly leaseReads: number;
-  /** By whether they have everything that this node has. */
+  /** Synced (`live`) and unsynced (`behind`) watchers. */
   readonly watches: Readonly<Record<'live' | 'behind', number>>;
-  /** Bytes by what they wait in. */
+  /** Queued bytes by queue. */
   readonly queuedBytes: Readonly<Record<'proposals' | 'answers' | 'peers', number>>;
 }
 
-/** The budget of memory, and by part what may be used of it and what is. */
+/** The memory budget, and the limit and usage of each part. */
 export interface MemoryFigures {
   readonly budgetBytes: number;
   readonly bytesMax: Readonly<Record<MemoryPart, number>>;
@@ -87,7 +87,7 @@ type Phase = 'started' | 'stopping' | 'stopped';
 
 export class ServerNode {
   readonly handler: NetworkHandler;
-  /** What happened in it, for metrics. */
+  /** Event counters for metrics. */
   readonly events: EventCounts;
   private readonly options: NodeOptions;
   private readonly env: ServerEnv;
@@ -164,7 +164,7 @@ export class ServerNode {
     this.handler = containNetwork(this.createHandler(), contain);
   }
 
-  /** `undefined` while the store is being opened, or is damaged. Another one in each generation. */
+  /** `undefined` while the store is being opened or is corrupt. Each generation has its own. */
   get stateMachine(): StateMachine | undefined {
     return storeOf(this.life.standing)?.stateMachine;
   }
@@ -174,7 +174,7 @@ export class ServerNode {
     return this.life.standing.current.store;
   }
 
-  /** How often this process has replaced its store and log, by a snapshot or a repair; 0 at the start. */
+  /** How many times a snapshot or a repair has replaced the store and log in this process. */
   get generation(): number {
     return this.life.generation;
   }
@@ -184,14 +184,14 @@ export class ServerNode {
     return this.replica?.raft;
   }
 
-  /** Whether requests are served: part of a cluster that has a leader, and not on the way out. */
+  /** Whether the node serves requests: it belongs to a cluster, knows a leader and is not stopping. */
   get isReady(): boolean {
     return this.phase === 'started' && this.replica?.isHalted === false && this.raft?.leaderId !== undefined;
   }
 
   /**
-   * Whether this node can answer a linearizable read now: tells `undefined`, or why not, within an election
-   * timeout.
+   * Checks whether this node can serve a linearizable read now. Calls `verdict` within an election timeout,
+   * with `undefined` or the reason why not.
    */
   readiness(verdict: Verdict): void {
     const { replica } = this;
@@ -200,7 +200,7 @@ export class ServerNode {
     else replica.readiness.ask(verdict);
   }
 
-  /** Figures for metrics: what waits, and where connections are. */
+  /** Queue sizes and connection counts for metrics. */
   get gauges(): NodeGauges {
     const none = { writes: 0, writeBytes: 0, reads: 0 };
     const { writes, writeBytes, reads } = this.services?.pendingRequests ?? none;
@@ -230,12 +230,12 @@ export class ServerNode {
     };
   }
 
-  /** Reads that this member has answered by its lease so far. */
+  /** Reads served under the leader lease so far. */
   get leaseReads(): number {
     return this.services?.api.reads.leaseReads ?? 0;
   }
 
-  /** How long the syncs of the log took since it was opened; `undefined` while there is none. */
+  /** Sync durations since the log was opened; `undefined` while there is no log. */
   get syncTimes(): Durations | undefined {
     return this.life.running?.wal.stats.syncTimes;
   }
@@ -272,7 +272,9 @@ export class ServerNode {
     });
   }
 
-  /** Hands leadership over, writes what was applied, closes, then calls `done`, as for every later call. */
+  /**
+   * Transfers leadership, flushes the applied state and closes, then calls `done`. May be called repeatedly.
+   */
   stop(done: () => void): void {
     if (this.phase === 'stopped') {
       done();
@@ -289,8 +291,8 @@ export class ServerNode {
   }
 
   /**
-   * Members are elsewhere from now on: they are dialed there, and clients that say hello are told so. Throws
-   * `CONFIG`, without effect, when these are not the members that this node was started with.
+   * Updates the addresses used to dial members and advertised to clients. Throws `CONFIG` and changes nothing
+   * if `members` lists different nodes than at startup.
    */
   moveMembers(members: readonly Member[]): void {
     for (const { nodeId, from, to } of this.options.view.move(members)) {
@@ -324,11 +326,11 @@ export class ServerNode {
   }
 
   /**
-   * The core refuses with PROTOCOL, unchanged, what no member sends: the link's fault. All else is this
-   * node's.
+   * The core rejects an invalid message with `PROTOCOL` and without changing state, which counts against the
+   * link. Any other error stops this node.
    */
   private receive(message: Message): void {
-    // The answer would be that the entries before it are missing, and bring the same snapshot once more.
+    // The old log would reject the entries, and the leader would send the same snapshot again.
     const { running } = this.life;
     if (running?.isInstalling === true && message.kind === 'appendEntries') return;
     try {
@@ -361,7 +363,7 @@ export class ServerNode {
     running?.replica.peerDown(peer);
   }
 
-  /** Or why there is none yet. */
+  /** Returns the hello for clients, or the reason why the node cannot serve them yet. */
   private serverHello(): ServerHello | string {
     const hello = this.phase === 'started' ? this.life.serverHello() : undefined;
     if (hello !== undefined) return hello;
@@ -420,7 +422,7 @@ export class ServerNode {
     });
   }
 
-  // ---- input and turns
+  // ---- input and flushing
 
   private createHandler(): NetworkHandler {
     return {
@@ -445,8 +447,8 @@ export class ServerNode {
   }
 
   /**
-   * What gathers during a turn leaves at its end: one entry, one ReadIndex round, one message per
-   * connection.
+   * Schedules a flush at the end of the tick, which batches the tick's work into one entry, one ReadIndex
+   * round and one message per connection.
    */
   private wake(): void {
     if (this.isFlushScheduled) return;
@@ -461,7 +463,7 @@ export class ServerNode {
     if (this.replica?.isHalted === false) this.services?.api.flush();
     this.peers.flush();
     this.clients.flush();
-    // Answers leave before frames of streams, which take only the room that is left.
+    // Responses go first. Stream frames use only the remaining capacity.
     this.dispatcher.streams.flush();
   }
 

@@ -1,4 +1,4 @@
-// The real clock, timers and entropy of a node: thin, and the only place in `server` that touches them.
+// The real clock, timers and entropy source. The rest of `server` reaches them only through these adapters.
 
 import { randomBytes } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
@@ -10,7 +10,9 @@ export const systemClock: Clock = {
   wallMs: () => Date.now(),
 };
 
-/** To be done at the end of this turn, in one go: a turn of its own for each would cost more than most do. */
+/**
+ * Callbacks for the end of the tick. They share one `setImmediate`, which costs more than most of them do.
+ */
 const atEnd: (() => void)[] = [];
 
 function endTurn(): void {
@@ -24,10 +26,10 @@ function endTurn(): void {
 }
 
 export const systemTimers: NodeTimers = {
-  // Longer delays would fire at once; a node sets none that comes near.
+  // Node fires longer delays immediately. No delay that a node uses comes near the limit.
   set: (delayMs, callback) => setTimeout(callback, Math.min(Math.ceil(delayMs), timeoutMsMax)),
   clear: (handle) => clearTimeout(handle as NodeJS.Timeout),
-  // The check phase comes after the poll phase: what the sockets hold has been read by then.
+  // The check phase follows the poll phase, so pending socket data has been read by then.
   defer: (callback) => void setImmediate(callback),
   atTurnEnd: (callback) => {
     if (atEnd.push(callback) === 1) setImmediate(endTurn);

@@ -1,5 +1,5 @@
-// The outer shell of a node in a process: lock the data folder, open store and sockets, run a `ServerNode`,
-// close everything in order. Promises end here.
+// Runs a `ServerNode` in a real process: locks the data directory, opens the stores and sockets, and closes
+// everything in order. This is the boundary between promises and the node's callback-based code.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Disk, Report } from '../base/env.js';
@@ -42,37 +42,34 @@ import { openFilesOfProcess } from './space/open-files.js';
 import { packageVersion } from './version.js';
 
 export interface ServerOptions {
-  /** Which of the cluster's members this node is. */
+  /** The id of this node in `cluster`. */
   readonly nodeId: string;
   /**
    * All members and the settings of this node: the result of `loadClusterFile` or `parseClusterConfig`, or
    * `{ members, node }` built by hand.
    */
   readonly cluster: ClusterOptions;
-  /** This node's own folder, made where it is missing. One process at a time uses it. */
+  /** This node's data directory, created if missing. Only one process can use it at a time. */
   readonly dataDirectory: string;
-  /** Where the node binds, host:port. Default: what the cluster file says, else the member's address. */
+  /** The host:port to bind. Default: the member's `listen` in the cluster file, or else its address. */
   readonly listen?: string;
-  /** Where it answers health checks in the open, host:port. Default: what the cluster file says. */
+  /** The host:port for health checks without TLS. Default: the member's `health` in the cluster file. */
   readonly health?: string;
-  /** Listens where others may reach it although nobody has to prove who he is. Default false. */
+  /** Allows a non-loopback address without TLS. Default: `false`. */
   readonly insecure?: boolean;
-  /**
-   * Makes the node a member of a cluster that is there. Without effect once it is one: the data folder is the
-   * truth.
-   */
+  /** Joins an existing cluster. Ignored if the data directory already belongs to a member. */
   readonly join?: JoinOptions | undefined;
   /**
-   * The bytes of a backup: a new cluster begins with them, whose only voter is this node; it takes in the
-   * others of `cluster`. The folder must be that of no member, and `nodeId` the smallest id of `cluster`:
-   * otherwise the start rejects with `CONFIG`.
+   * A backup to restore. It starts a new cluster with this node as the only voter, which then adds the other
+   * members of `cluster`. The start rejects with `CONFIG` if the data directory belongs to a member or
+   * `nodeId` is not the smallest id in `cluster`.
    */
   readonly restore?: AsyncIterable<Uint8Array> | undefined;
-  /** Of the key of this node, when it is encrypted. */
+  /** The passphrase of the node's private key, if it is encrypted. */
   readonly passphrase?: string | undefined;
-  /** How much is written to stderr. Default `info`. */
+  /** The minimum level of log lines written to stderr. Default: `info`. */
   readonly logLevel?: LogLevel;
-  /** What stands between the node and its disk; the disk itself when absent. Not under the store. */
+  /** Wraps the node's disk access, for example to inject faults. Does not affect the LevelDB store. */
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Only for `kvorum chaos`: the directory where the node records how far each file is synced. */
   readonly chaosFolder?: string;
@@ -84,43 +81,41 @@ interface ResolvedOptions extends ServerOptions {
 }
 
 export interface RunningServer {
-  /** host:port of peers, clients and HTTP, as others are told. */
+  /** The advertised host:port for peers, clients and HTTP. */
   readonly address: string;
-  /** Where it is bound. */
+  /** The bound host:port. */
   readonly listen: string;
   /**
-   * Resolves when the node has ended: `undefined` after `stop`, otherwise what ended it. That is also how its
-   * data is refused, soon after the start: `IDENTITY` (the folder of another node or cluster), `FORMAT` (of
-   * newer software), `DIVERGED` (another history than that of the others), `CORRUPT` or `DISK`. Never
-   * rejects.
+   * Resolves when the node has stopped: with `undefined` after `stop`, otherwise with the fatal error. Never
+   * rejects. An unusable data directory is also reported here, soon after the start: `IDENTITY` (it belongs
+   * to another node or cluster), `FORMAT` (written by newer software), `DIVERGED` (its history differs from
+   * the other members'), `CORRUPT` or `DISK`.
    */
   readonly stopped: Promise<Error | undefined>;
-  /** Hands leadership over, writes what was applied and closes. Idempotent. */
+  /** Transfers leadership, flushes the applied state and closes the node. Idempotent. */
   stop(): Promise<void>;
-  /** The node as it sees itself now. */
+  /** The node's current local status. */
   status(): NodeStatus;
-  /**
-   * Bytes of snapshots that it has received, for the progress of `kvorum start`.
-   * @internal
-   */
+  /** Snapshot bytes received, for the progress display of `kvorum start`. @internal */
   snapshotBytes(): number;
   /**
-   * Takes the addresses of members from a cluster file that is read again; the rest of it waits for the next
-   * start, which an event says. Never throws: a file that cannot be taken changes nothing, which an event
-   * says too. Certificates are read again as well.
+   * Reloads the certificates, and adopts the member addresses of the configuration that `read` returns. Other
+   * changed settings are logged and take effect at the next start. An invalid configuration is logged and
+   * changes nothing; it does not throw.
    */
   reload(read: () => ClusterOptions): void;
 }
 
 const systemEnv = { clock: systemClock, timers: systemTimers, entropy: systemEntropy };
 
-/** When it is said that the end of a node waits for its disk. */
+/** Shutdown logs a warning after waiting this long for the disk. */
 const slowDiskMs = 5_000;
 
 /**
- * Starts one node and resolves once it listens; forming the cluster and electing a leader go on from there.
- * Rejects with `CONFIG` (unknown node id, port in use, too few descriptors), `IDENTITY` (the folder is in
- * use) or `DISK` (it cannot be made or locked). What is in the folder is read after that: see `stopped`.
+ * Starts one node and resolves once it listens; bootstrap and leader election continue in the background.
+ * Rejects with `CONFIG` (unknown node id, port in use, too few file descriptors), `IDENTITY` (the data
+ * directory is in use) or `DISK` (it cannot be created or locked). Errors in the directory's contents are
+ * found later: see `stopped`.
  */
 export async function startServer(given: ServerOptions): Promise<RunningServer> {
   const options: ResolvedOptions = { ...given, cluster: completeCluster(given.cluster) };
@@ -144,7 +139,7 @@ export async function startServer(given: ServerOptions): Promise<RunningServer> 
   }
 }
 
-/** How the descriptors of this process are divided; says so. Throws `CONFIG`. */
+/** Divides the process's file descriptors and logs the result. Throws `CONFIG`. */
 function planOf({ members, node }: ClusterConfig, report: Report<NodeEvent>): DescriptorPlan {
   const openFiles = openFilesOfProcess();
   const plan = planDescriptors({
@@ -159,9 +154,9 @@ function planOf({ members, node }: ClusterConfig, report: Report<NodeEvent>): De
   return plan;
 }
 
-/** Where the node is. */
+/** The node's addresses and TLS policy. */
 interface Place {
-  /** As others are told. */
+  /** The advertised address. */
   readonly address: string;
   readonly reached: EntranceOptions;
   readonly tls: LoadedTls | undefined;
@@ -239,7 +234,7 @@ function wrappedDisk(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: Serve
   return wrapDisk(chaosFolder === undefined ? disk : withSyncNotes(disk, chaosFolder));
 }
 
-/** Of what is around a node, which counts its own. */
+/** Counts and logs events from outside the `ServerNode`, which counts its own. */
 function countedReport(events: EventCounts, log: NodeLog): Report<NodeEvent> {
   return (event) => {
     events.count(event);
@@ -247,7 +242,7 @@ function countedReport(events: EventCounts, log: NodeLog): Report<NodeEvent> {
   };
 }
 
-/** Closes what was opened, and throws what was in the way. */
+/** Closes everything after a failed start and rethrows the error. */
 async function endEarly(
   error: unknown,
   close: () => Promise<Error | undefined>,
@@ -282,7 +277,7 @@ function anonymousLeasesOf(
   });
 }
 
-/** What ended the node, once all is closed and its log was written. */
+/** Closes everything and flushes the log, then resolves with the error that stopped the node, if any. */
 async function afterClose(
   error: Error | undefined,
   close: () => Promise<Error | undefined>,
@@ -293,7 +288,7 @@ async function afterClose(
   return error ?? closeError;
 }
 
-/** Resolves with what went wrong, if anything did. */
+/** Resolves with the error if closing failed. */
 async function closeAll(
   watching: readonly { stop(): void }[],
   entrance: Entrance,
@@ -323,7 +318,7 @@ interface Folder {
   readonly stores: LevelStores;
 }
 
-/** `shed`: gives up descriptors of connections, for those that the folder needs. */
+/** `shed` closes connections to free descriptors for files. */
 async function openFolder(
   dataDirectory: string,
   plan: DescriptorPlan,
@@ -343,7 +338,8 @@ async function openFolder(
 }
 
 /**
- * Which member the folder belongs to, after it has joined if it is to. Gives the folder up when that fails.
+ * Restores or joins if requested, and returns the member id of the data directory. Closes the directory on
+ * failure.
  */
 async function memberIdIn(
   folder: Folder,
@@ -369,7 +365,7 @@ async function memberIdIn(
   }
 }
 
-/** The lock goes last: by then nothing of this node's can reach the disk any more. */
+/** The lock is released last, when none of this node's I/O can still reach the disk. */
 async function giveUpFolder({ stores, disk, lock }: Folder, report: Report<NodeEvent>): Promise<void> {
   const stuck = setTimeout(() => report({ kind: 'diskUnanswered' }), slowDiskMs);
   try {
@@ -397,7 +393,7 @@ function listenOf({ listen, nodeId, cluster }: ResolvedOptions, address: string)
   return listen ?? cluster.listenOf.get(nodeId) ?? address;
 }
 
-/** Returns what was read; `undefined`: it cannot be taken. */
+/** Returns the reloaded configuration, or `undefined` if it is invalid. */
 function reload(
   started: ResolvedOptions,
   node: ServerNode,

@@ -16,7 +16,7 @@ import { randomUint32 } from './replica/random.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
 import { WatchHub } from './watch/hub.js';
 
-/** What watches may hold until it is read. */
+/** The limit on bytes buffered for all watchers. */
 const watchesWaitingBytesMax = 64 * 1_048_576;
 
 export class Services implements ReplicaServices {

@@ -1,4 +1,4 @@
-// The package's version, read from its package.json so that it is written down once.
+// The package version, read from package.json so that it is defined only once.
 
 import { createRequire } from 'node:module';
 

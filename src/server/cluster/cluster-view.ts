@@ -1,6 +1,7 @@
-// Who the members are, and where. Before a cluster is formed that is what the cluster file of this node says;
-// then the formation says who they are, and every entry about them since. Where a member is, the cluster file
-// says until an entry has. Must never take an address from a peer's word.
+// Tracks the cluster's members and their addresses. Membership comes from the cluster file before bootstrap,
+// and afterwards from the bootstrap configuration and later configuration entries. A member's address comes
+// from the cluster file until an entry sets it. An address that a peer merely reports for itself is never
+// trusted.
 
 import { defined } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -18,7 +19,7 @@ import {
 } from '../../wire/commands/members.js';
 import type { MembersAt } from './formation-record.js';
 
-/** A member that is somewhere else than before. */
+/** A change of a member's address. */
 export interface Move {
   readonly nodeId: NodeId;
   readonly from: string;
@@ -28,42 +29,50 @@ export interface Move {
 interface NamedMembers {
   readonly index: LogIndex;
   readonly members: ClusterMembers;
-  /** Nobody decided it, and a member was not found by it, or who named it has taken it back. */
+  /**
+   * The entry is uncommitted, and either a member was unreachable at its address in it or the reporting peer
+   * has withdrawn it.
+   */
   isDoubted: boolean;
 }
 
-/** What a member says of who the members are. */
+/** The membership that a member reports in its handshake. */
 interface MembersClaim {
-  /** Payload of the entry that is in effect there. */
+  /** Payload of the configuration entry in effect on that member. */
   readonly members: Uint8Array;
   readonly membersIndex: LogIndex;
-  /** The entry was applied there: it stays in every log. */
+  /** The member has applied the entry, so it is committed. */
   readonly areMembersDecided: boolean;
 }
 
 export class ClusterView {
   readonly nodeId: NodeId;
   private readonly name: string;
-  /** In the cluster file, sorted. The same for the life of a process. */
+  /** The ids in the cluster file, sorted. Constant for the lifetime of the process. */
   readonly memberIds: readonly NodeId[];
-  /** By the cluster file. */
+  /** The addresses in the cluster file. */
   private readonly addresses: Map<NodeId, string>;
-  /** Of the configuration in effect; `undefined`: there is no cluster yet. */
+  /** The membership in effect; `undefined` before bootstrap. */
   private known: ClusterMembers | undefined;
   private knownIndex: LogIndex = 0;
-  /** Of the newest entry about them that was applied; `undefined`: none was. */
+  /** The membership of the last applied configuration entry, if any. */
   private applied: ClusterMembers | undefined;
   private appliedIndex: LogIndex = 0;
-  /** The newest that a member has named, under its proof, and that was decided … */
+  /** The newest committed membership that an authenticated member has reported. */
   private decided: NamedMembers | undefined;
-  /** … and what each member went by when it greeted last that was not, as far as that one knows. */
+  /**
+   * The membership that each member reported in its last handshake, if it did not know it to be committed.
+   */
   private readonly undecided = new Map<NodeId, NamedMembers>();
-  /** Not found where an entry of this node's log has them that may never be decided. */
+  /** Members that were unreachable at the address given by an uncommitted entry of the local log. */
   private readonly notFound = new Set<NodeId>();
   private admitted: readonly NodeId[] = [];
   private readonly readFrom = new WeakMap<Configuration, ClusterMembers>();
 
-  /** `name`: what the node is called in the cluster file, where another member may have that for its id. */
+  /**
+   * `name` is this node's name in the cluster file. It differs from `nodeId` if another member has used it as
+   * an id.
+   */
   constructor(nodeId: NodeId, members: readonly Member[], name: string = nodeId) {
     this.nodeId = nodeId;
     this.name = name;
@@ -72,7 +81,7 @@ export class ClusterView {
     this.addresses = new Map(listed.map((member) => [member.nodeId, member.address]));
   }
 
-  /** The configuration in effect, in full. Only of a node that is part of a cluster. */
+  /** The membership in effect. Only valid once the node belongs to a cluster. */
   get current(): ClusterMembers {
     return defined(this.known, 'the members of the cluster');
   }
@@ -82,7 +91,7 @@ export class ClusterView {
     return ids.map((nodeId) => ({ nodeId, address: defined(this.addressOf(nodeId), 'address') }));
   }
 
-  /** Whom clients are told of: who has what they ask for, and will have it for a while. */
+  /** The members advertised to clients: all except those still catching up after a join and those leaving. */
   get serving(): Member[] {
     const roleOf = new Map(this.known?.members.map(({ nodeId, role }) => [nodeId, role]));
     return this.members.filter(({ nodeId }) => {
@@ -92,8 +101,8 @@ export class ClusterView {
   }
 
   /**
-   * Whom this node dials: all who are members by its own log, by what was applied of it, or by the word of
-   * another member. Whoever may ask for a vote must get an answer.
+   * The peers that this node dials: every member according to its log, its applied state or another member's
+   * report. Any node that may request a vote must be able to get a response.
    */
   get others(): Member[] {
     const ids = new Set(this.members.map((member) => member.nodeId));
@@ -106,7 +115,7 @@ export class ClusterView {
       const address = this.addressOf(nodeId);
       return address === undefined ? [] : [{ nodeId, address }];
     });
-    // Who takes the place of a lost member is often where that was.
+    // A replacement often reuses the address of the lost member: dial only the newer of the two.
     const newest = new Map<string | undefined, NodeId>();
     for (const members of [this.known, this.isNamedNewer ? this.named?.members : undefined]) {
       for (const { nodeId } of members?.members ?? []) newest.set(this.addressOf(nodeId), nodeId);
@@ -130,14 +139,14 @@ export class ClusterView {
     return this.admitted.filter((nodeId) => !isMember(nodeId) && !removed.includes(nodeId));
   }
 
-  /** Who may join without a token: see the formation record. */
+  /** Sets the nodes that may join without a token (`FormationRecord.admits`). */
   admit(nodeIds: readonly NodeId[]): void {
     this.admitted = nodeIds;
   }
 
   /**
-   * Whether an empty node may become a member, or is one and has not heard of it: told apart by its folder
-   * from whoever has its name.
+   * Whether an empty node may join, or has been added and does not know it yet. The instance id of its data
+   * directory distinguishes it from other nodes with the same name.
    */
   mayJoin(nodeId: NodeId, instanceId: string): boolean {
     const member = this.known?.members.find((candidate) => candidate.nodeId === nodeId);
@@ -146,8 +155,8 @@ export class ClusterView {
   }
 
   /**
-   * Of a restored cluster: whether the member that began it may be about to take the node in. Only that one
-   * has been told by name whom it admits; the others were started with the same cluster file.
+   * In a restored cluster: whether the restoring node may be about to add this node. Only the restoring node
+   * has the list of admitted nodes; the others infer it from the shared cluster file.
    */
   mayBeAdmitted(nodeId: NodeId): boolean {
     const isMember = this.known?.members.some((member) => member.nodeId === nodeId) ?? false;
@@ -155,32 +164,29 @@ export class ClusterView {
     return isElsewhere && this.memberIds.includes(nodeId) && !isMember && !this.isRemoved(nodeId);
   }
 
-  /** Whether the folder is that of a member for good. */
+  /** Whether the applied membership contains the data directory with this instance id. */
   hasApplied(instanceId: string): boolean {
     return this.applied?.members.some((member) => member.instanceId === instanceId) ?? false;
   }
 
-  /** Whether it is known for good that the node is no member any more. */
+  /** Whether the node's removal has been applied, and is therefore final. */
   isRemoved(nodeId: NodeId): boolean {
     return this.applied?.removed.includes(nodeId) ?? false;
   }
 
-  /** Reads the payload of an entry about the members, for the core. Throws `CORRUPT`. */
+  /** Decodes a configuration entry for the Raft core. Throws `CORRUPT`. */
   readConfiguration(payload: Uint8Array): Configuration {
     return this.configurationOf(decodeMembers(payload));
   }
 
-  /**
-   * What a log begins with: `payload` of the newest entry about the members that was applied, if there was
-   * one.
-   */
+  /** The configuration at the start of the log. `payload` is the last applied configuration entry, if any. */
   firstConfiguration(formation: Formation, payload: Uint8Array | undefined): Configuration {
     return payload === undefined
       ? this.configurationOf(membersOf(formation))
       : this.readConfiguration(payload);
   }
 
-  /** An entry about the members was applied: what it says stays so until the next one. */
+  /** Records an applied configuration entry. */
   apply({ index, payload }: MembersAt): void {
     this.applied = decodeMembers(payload);
     this.appliedIndex = index;
@@ -188,13 +194,15 @@ export class ClusterView {
   }
 
   /**
-   * A member, or this node's folder, names who the members are; `undefined`: it knows of no change. Whether
-   * that is news. Throws `CORRUPT`.
+   * Records the membership reported by a member or by this node's data directory; `undefined` means that it
+   * knows of no change since bootstrap. Returns whether the newest reported membership changed. Throws
+   * `CORRUPT`.
    */
   heard(from: NodeId, claim: MembersClaim | undefined): boolean {
     const before = this.named;
     if (claim === undefined) {
-      // Nobody is dialed by it, but a repair waits as before: a damaged log knows of no change either.
+      // Stop dialing by the earlier report, but keep it for `voters`: a member with a corrupt log also
+      // reports no change, so a repair must still wait.
       const earlier = this.undecided.get(from);
       if (earlier !== undefined) earlier.isDoubted = true;
       return this.named !== before;
@@ -207,9 +215,10 @@ export class ClusterView {
   }
 
   /**
-   * The member is heard, and not found where it should be. If only an entry that nobody decided has it there,
-   * it is taken to be where it was: until somebody names that entry again, or, of this node's own log, until
-   * it is not found there either. Whether it is elsewhere now.
+   * Called when a member connects to this node but is unreachable at its expected address. If that address
+   * comes from an uncommitted entry, falls back to the previous one. The fallback lasts until a peer reports
+   * the entry again or, for an entry of the local log, until the previous address fails too. Returns whether
+   * the address changed.
    */
   doubt(nodeId: NodeId): boolean {
     if (this.doubtNamed(nodeId)) return true;
@@ -230,14 +239,20 @@ export class ClusterView {
     return false;
   }
 
-  /** This configuration, which was read here, is in effect, since the entry at `index`; 0: the formation. */
+  /**
+   * Makes a configuration decoded by this view the one in effect. `index` is that of its entry, or 0 for the
+   * bootstrap configuration.
+   */
   follow(configuration: Configuration, index: LogIndex): void {
     this.known = defined(this.readFrom.get(configuration), 'the members of a configuration');
     this.knownIndex = index;
     this.notFound.clear();
   }
 
-  /** What this node says of the members to others, who may know older ones; nothing while nobody else can. */
+  /**
+   * The membership that this node reports to peers, which may know an older one; `undefined` if it has not
+   * changed since bootstrap.
+   */
   get claim(): MembersClaim | undefined {
     if (this.known === undefined || this.knownIndex === 0) return undefined;
     const areMembersDecided = this.appliedIndex >= this.knownIndex;
@@ -245,9 +260,9 @@ export class ClusterView {
   }
 
   /**
-   * Who may have been asked for votes, in lists of which each needed a majority: by the newest configuration
-   * that is known to be decided, and by all that may have been since. An index alone does not tell which is
-   * newer: a leader that was replaced may have one of a higher index that nobody else will ever have.
+   * The voter sets that may have held elections, each of which needed a majority: the newest configuration
+   * known to be committed, and all that may have followed it. The index alone does not order them, because a
+   * deposed leader may hold an entry with a higher index that will never be committed.
    */
   get voters(): readonly (readonly NodeId[])[] {
     const own = { index: this.knownIndex, members: this.current, isDoubted: false };
@@ -263,8 +278,8 @@ export class ClusterView {
   }
 
   /**
-   * Takes the addresses of a file that was read again, and says which are new. Throws `CONFIG`, and takes
-   * none, when it lists other nodes: members are not added or removed by a file.
+   * Adopts the addresses of a reloaded cluster file and returns the changes. Throws `CONFIG` and changes
+   * nothing if the file lists different nodes, since a file cannot add or remove members.
    */
   move(given: readonly Member[]): Move[] {
     const members = this.listedIn(given);
@@ -283,7 +298,7 @@ export class ClusterView {
     return moves;
   }
 
-  /** The newest that a member has named: it may know of some that this node does not. */
+  /** The newest membership reported by a member. It may contain members that this node does not know yet. */
   private get named(): NamedMembers | undefined {
     let newest = this.decided;
     for (const named of this.undecided.values()) {
@@ -292,12 +307,12 @@ export class ClusterView {
     return newest;
   }
 
-  /** A member has named others than those of this node's log, and newer ones. */
+  /** Whether a reported membership is newer than the one in the local log. */
   private get isNamedNewer(): boolean {
     return (this.named?.index ?? 0) > this.knownIndex;
   }
 
-  /** The members in a cluster file, this node by its id. */
+  /** The members of a cluster file, with this node's name replaced by its id. */
   private listedIn(members: readonly Member[]): Member[] {
     const { nodeId, name } = this;
     return members.map((member) => (member.nodeId === name ? { ...member, nodeId } : member));

@@ -1,7 +1,9 @@
-// `cluster.json` in the data folder: which cluster this node is part of, kept apart from the log so that a
-// log that was lost is noticed. Written twice: `forming` before the log is made, `formed` once the log is
-// durable. Only a node that is `formed` tells anyone, so a crash in between is repeated without anybody
-// having been promised anything. It holds the cluster's secret, and nothing else does.
+// Reads and writes `cluster.json`, which records the cluster that this node belongs to. It is kept apart from
+// the log so that a lost log is detected, and it is the only file that holds the cluster secret.
+//
+// Bootstrap writes it twice: as `forming` before the log is created, and as `formed` once the log is durable.
+// A node announces its membership only when `formed`, so after a crash in between the steps can safely be
+// repeated.
 
 import { toHex } from '../../base/bytes.js';
 import type { Disk, NodeId } from '../../base/env.js';
@@ -19,23 +21,20 @@ export interface FormationRecord {
   readonly state: 'forming' | 'formed';
   readonly formation: Formation;
   readonly secret: ClusterSecret;
-  /** `current.json` is there from the start; not so in folders that earlier builds formed. */
+  /** `current.json` has existed since bootstrap. Not set in directories that earlier builds bootstrapped. */
   readonly namesPair?: boolean;
-  /** Of a node that joined a cluster which was there: its id among the members. */
+  /** The member id of a node that joined an existing cluster. */
   readonly memberId?: NodeId | undefined;
-  /**
-   * Who the members were when an entry said so last: what a node that joined begins with, and one whose store
-   * is damaged.
-   */
+  /** The last applied membership. A node that has just joined, or whose store is corrupt, starts from it. */
   readonly members?: MembersAt | undefined;
   /**
-   * Of a restored cluster: who may join it without a token, as long as it is empty and answers at its
-   * address.
+   * In a restored cluster: the nodes that may join without a token, provided that they are empty and respond
+   * at their address.
    */
   readonly admits?: readonly NodeId[] | undefined;
 }
 
-/** What a member knows of its cluster, apart from what its log says. */
+/** What a member knows about its cluster independently of its log. */
 export type Membership = Pick<FormationRecord, 'formation' | 'secret' | 'memberId' | 'members' | 'admits'>;
 
 export interface MembersAt {
@@ -43,10 +42,7 @@ export interface MembersAt {
   readonly payload: Uint8Array;
 }
 
-/**
- * The record, or `undefined` when there is none. Throws `CORRUPT` for one that is damaged or of a newer
- * format.
- */
+/** Returns `undefined` if there is no record. Throws `CORRUPT` if it is corrupt or has a newer format. */
 export function readFormationRecord(disk: Disk): FormationRecord | undefined {
   const json = readJsonFile(disk, recordPath, recordFormatVersion);
   if (json === undefined) return undefined;
@@ -71,7 +67,7 @@ export function readFormationRecord(disk: Disk): FormationRecord | undefined {
   };
 }
 
-/** Makes the record durable, replacing an earlier one whole. */
+/** Replaces the record atomically and durably. */
 export function writeFormationRecord(disk: Disk, record: FormationRecord): void {
   const { members } = record;
   const fields = {

@@ -1,5 +1,5 @@
-// Who this node is, and whether a peer is who it must be. Pure comparisons, one place for every rule of
-// identity, so that the same words reach the log, the refused peer and the operator.
+// Pure identity checks for this node and its peers. All rules are here so that the log, the rejected peer and
+// the operator get the same message.
 
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -13,7 +13,7 @@ import { agreedProtocol, ownVersions } from '../../wire/versions.js';
 export interface OwnIdentity {
   readonly nodeId: NodeId;
   readonly instanceId: string;
-  /** Drawn at each start of the process. */
+  /** A random id, new at each process start. */
   readonly incarnation: string;
   /** The highest format level that this software reads and writes. */
   readonly formatLevelMax: number;
@@ -29,7 +29,7 @@ const nobodyElse: KnownOthers = {
   mayBeAdmitted: () => false,
 };
 
-/** Why this node and the peer may not talk, in words for both sides; `undefined` when they may. */
+/** Returns the reason to reject the peer, worded for both sides, or `undefined` to accept it. */
 export function refusePeer(
   own: OwnIdentity,
   formed: Formation | undefined,
@@ -54,14 +54,14 @@ export function refusePeer(
     );
   }
   if (formed === undefined) return refuseUnformed(own, hello, refuse);
-  // Who is part of no cluster proves nothing; all others prove that they are, and what data they have
-  // (server/peers/peers.ts): this node may not have heard yet that they joined.
+  // An empty node cannot authenticate. All others prove their membership and instance id later in the
+  // handshake (server/peers/peers.ts), so they pass here: this node may not know yet that they joined.
   if (hello.instanceId === undefined || view.mayJoin(hello.nodeId, hello.instanceId)) return undefined;
   if (formed.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {
     const fact = `node ${hello.nodeId} is not a member yet for node ${own.nodeId}`;
     return refuse('IDENTITY', `${fact}: the node that was started with the backup takes it in`);
   }
-  // What is refused here anybody may ask for: no word of the cluster, nor of what belongs to whom.
+  // Unauthenticated peers can trigger these rejections, so the messages reveal no cluster id or instance id.
   const member = formed.members.find((candidate) => candidate.nodeId === hello.nodeId);
   if (member === undefined || view.isRemoved(member.nodeId)) {
     const fact = `node ${hello.nodeId} is not a member of the cluster of node ${own.nodeId}`;
@@ -83,7 +83,7 @@ function refuseUnformed(
     const fact = `node ${hello.nodeId} is not in the cluster file of ${own.nodeId}`;
     return refuse('IDENTITY', `${fact}: name it there, or stop it`);
   }
-  // A formed cluster is the truth; its members' files no longer matter.
+  // The peer belongs to a cluster, whose configuration overrides the cluster files.
   if (hello.instanceId === undefined) return undefined;
   if (hello.memberIds.join() !== own.memberIds.join()) {
     const lists =
@@ -94,7 +94,7 @@ function refuseUnformed(
   return undefined;
 }
 
-/** Why a member's software is too old for this node's store, of this level; `undefined` when it is not. */
+/** Rejects a member whose software is too old for this node's format level; otherwise `undefined`. */
 export function refuseLevel(
   own: OwnIdentity,
   formatLevel: number,
@@ -127,8 +127,8 @@ function belowLevel(nodeId: NodeId, formatLevelMax: number, of: NodeId, formatLe
 }
 
 /**
- * Whether this node, unformed, is a member of the formation it was told of, by a peer that is one. Otherwise
- * the error to stop with: a node with an empty disk never votes under its old identity.
+ * Checks that this empty node is a member of the bootstrap configuration that a peer sent. If not, returns
+ * the error to stop with: a node with an empty disk must never vote under its old identity.
  */
 export function refuseFormation(
   own: OwnIdentity,
@@ -144,10 +144,7 @@ export function refuseFormation(
   return outdatedBy(own, peer);
 }
 
-/**
- * The error to stop with for a node that is part of no cluster and was turned away at a member's address;
- * `undefined` when it may go on trying.
- */
+/** The error to stop with when a member rejects this empty node; `undefined` if it may keep retrying. */
 export function turnedAwayFor({ code, message }: PeerRefusal): KvorumError | undefined {
   switch (code) {
     case 'otherData':
@@ -163,12 +160,12 @@ export function turnedAwayFor({ code, message }: PeerRefusal): KvorumError | und
   }
 }
 
-/** A removed member is told by the others, and by its own log. */
+/** A removed member learns of its removal from this rejection or from its own log. */
 export function refuseRemoved(nodeId: NodeId): PeerRefusal {
   return { kind: 'refusal', code: 'removed', message: removedError(nodeId).message };
 }
 
-/** What a node ends with that was removed from its cluster. */
+/** The error that a removed node stops with. */
 export function removedError(nodeId: NodeId): KvorumError {
   const fact = `node ${nodeId} was removed from the cluster, and its data counts for nothing any more`;
   return new KvorumError('IDENTITY', `${fact}: remove its data folder; ${howToJoin}`);

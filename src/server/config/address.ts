@@ -1,4 +1,5 @@
-// What an address is: host:port, the host a name, an IPv4 address, or an IPv6 address in brackets.
+// Validates and parses host:port addresses. The host is a name, an IPv4 address, or an IPv6 address in
+// brackets.
 
 export interface HostAndPort {
   /** Without the brackets of an IPv6 address. */
@@ -8,7 +9,7 @@ export interface HostAndPort {
 
 const addressPattern = /^([^\s:/[\]]+|\[[0-9a-fA-F:]+\]):(\d{1,5})$/;
 
-/** What is wrong with it, to follow the name of the field; `undefined` when it is an address. */
+/** Describes the problem as a phrase to follow the field name; `undefined` if the address is valid. */
 export function addressFault(text: string): string | undefined {
   const port = addressPattern.exec(text)?.[2];
   if (port === undefined) return 'must be host:port';
@@ -17,7 +18,7 @@ export function addressFault(text: string): string | undefined {
     : `must have a port of 1 to 65535, not ${port}`;
 }
 
-/** Of an address without fault. */
+/** The address must be valid. */
 export function splitAddress(address: string): HostAndPort {
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '');

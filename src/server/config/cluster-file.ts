@@ -1,5 +1,6 @@
-// The cluster file: who the members are at the first start, and the numbers a node is tuned by. It only
-// forms a cluster; afterwards the data folder is the truth. Errors name the file and the field.
+// Parses and validates the cluster file, which lists the initial members and the node settings. Its member
+// list only bootstraps the cluster; afterwards the data directory is authoritative. Errors name the file and
+// the field.
 
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -26,23 +27,23 @@ import {
 import { fitRaftTimeouts } from './raft-timeouts.js';
 import type { TlsConfig } from './tls.js';
 
-/** What a cluster file says. */
+/** The contents of a cluster file. */
 export interface ClusterConfig {
-  /** The name of the cluster, as its certificates have it. */
+  /** The cluster name used in its certificates. */
   readonly name?: string | undefined;
-  /** 1 to 7, each with its id and address (host:port). */
+  /** The 1 to 7 members, each with its id and address (host:port). */
   readonly members: readonly Member[];
-  /** Where a member binds, host:port, when that is not the address that others are told. */
+  /** The host:port that a member binds, if it differs from its advertised address. */
   readonly listenOf: ReadonlyMap<NodeId, string>;
-  /** Where a member answers health checks in the open, host:port. */
+  /** The host:port where a member serves health checks without TLS. */
   readonly healthOf?: ReadonlyMap<NodeId, string>;
-  /** The settings, each with its default where the file says nothing. */
+  /** The node settings, with defaults filled in. */
   readonly node: NodeConfig;
-  /** How members and clients prove who they are; `undefined`: whoever reaches an address is heard. */
+  /** The TLS settings; `undefined` turns off encryption and client authentication. */
   readonly tls?: TlsConfig | undefined;
 }
 
-/** All the file may say of a group of settings: the same names, each optional. Bounds are checked later. */
+/** The schema of a settings group, with every setting optional. Bounds are checked later. */
 function fieldsOf<S extends Settings>(settings: S): z.ZodType<Partial<ValuesOf<S>>> {
   const fields = Object.keys(settings).map((name) => [name, z.number().optional()] as const);
   return z.strictObject(Object.fromEntries(fields)) as unknown as z.ZodType<Partial<ValuesOf<S>>>;
@@ -97,7 +98,9 @@ const clusterFile = z.strictObject({
   ...groups,
 });
 
-/** What is wrong with a field, to follow its name in a sentence. What a schema says itself comes first. */
+/**
+ * Describes a validation issue as a phrase to follow the field name. A schema's own message takes precedence.
+ */
 function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
   switch (issue.code) {
     case 'invalid_type': {
@@ -122,7 +125,7 @@ function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
   }
 }
 
-/** The fields that an object at this place of the file has. */
+/** The valid fields of the object at `path`. */
 function fieldsAt(path: readonly PropertyKey[]): string[] {
   const [part] = path;
   if (part === undefined) return Object.keys(clusterFile.shape);
@@ -142,9 +145,8 @@ function withArticle(noun: string): string {
 }
 
 /**
- * Reads and checks a cluster file, in UTF-8 or UTF-16 and with whatever ends of lines an editor gave it.
- * `memoryBudgetBytes`: of `--memory-budget`, in place of the file's. Throws `CONFIG` naming the file and the
- * field or the place.
+ * Reads and validates a cluster file in UTF-8 or UTF-16, with any line endings. `memoryBudgetBytes` (from
+ * `--memory-budget`) overrides the file's budget. Throws `CONFIG`, naming the file and the field or position.
  */
 export function loadClusterFile(path: string, memoryBudgetBytes?: number): ClusterConfig {
   let bytes: Uint8Array;
@@ -174,7 +176,7 @@ export function loadClusterFile(path: string, memoryBudgetBytes?: number): Clust
   return { ...config, tls: { ...config.tls, folder: resolve(dirname(path), config.tls.folder) } };
 }
 
-/** As `loadClusterFile`, from a value; `source` names it in errors. */
+/** Like `loadClusterFile`, for a parsed JSON value. `source` names it in errors. */
 export function parseClusterConfig(json: unknown, source: string, memoryBudgetBytes?: number): ClusterConfig {
   const parsed = clusterFile.safeParse(json, { error: describeIssue });
   if (!parsed.success) {
@@ -216,7 +218,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
   };
 }
 
-/** Each setting as the file says it, as follows from others, or by default. Throws `CONFIG`. */
+/** Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
 function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: number | undefined): NodeConfig {
   const { leaderLease, raft, wal, limits, store, history, snapshot, memory, scrub } = file;
   const walConfig = { ...defaultNodeConfig.wal, ...wal };
@@ -234,7 +236,7 @@ function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: numb
     limits: { ...defaultNodeConfig.limits, ...limits },
     store: { ...defaultNodeConfig.store, ...store, cacheBytesMax, groupBytesMax },
     history: { ...defaultNodeConfig.history, ...history },
-    // A log that is cut only beyond its quota would refuse writes for ever.
+    // If compaction began only above the quota, the log would reject writes forever.
     snapshot: { ...defaultNodeConfig.snapshot, logBytesMax, ...snapshot },
     memory: { budgetBytes },
     scrub: { ...defaultNodeConfig.scrub, ...scrub },

@@ -1,3 +1,3 @@
-// How many members a cluster may have.
+// The maximum number of voting members in a cluster.
 
 export const membersMax = 7;

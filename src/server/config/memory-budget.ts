@@ -1,6 +1,6 @@
-// One budget for the data that a node keeps in memory by design: the cache of keys, the groups on their way
-// to the store, and the entries of the log. It is divided once, when the settings are read; each part keeps
-// to its own bound and hears of no other, so a follower that lags never empties the leader's cache of keys.
+// Divides one memory budget among the key cache, the memtables waiting to be flushed, and the log entry
+// cache. The split is fixed when the settings are read and each part enforces only its own limit, so a
+// lagging follower never evicts the leader's key cache.
 
 import { KvorumError } from '../../base/errors.js';
 import { checkSettings, mebibyte } from '../../base/settings.js';
@@ -16,12 +16,12 @@ export interface MemoryBounds {
   readonly entryCacheBytesMax: number;
 }
 
-/** What the operator has said of them. */
+/** The values that the operator has set. */
 export type MemoryWishes = { readonly [Name in keyof MemoryBounds]?: number | undefined };
 
-/** One group is being written and the next one gathers; behind a slow disk both grow to the backlog. */
+/** One memtable is being flushed while the next one fills. On a slow disk both grow to the backlog limit. */
 const groupsHeld = 2 * backlogGroups;
-/** No bound that follows from a budget is less: the node would read and write its disk all the time. */
+/** The minimum for a derived limit. With less, the node would read and write its disk constantly. */
 const derivedBytesMin = mebibyte;
 
 const { budgetBytes: budget } = nodeSettings.memory;
@@ -29,10 +29,10 @@ const { cacheBytesMax: cache, groupBytesMax: group } = nodeSettings.store;
 const { entryCacheBytesMax: entries } = nodeSettings.raft;
 
 /**
- * What is set stands. Without a budget the other parts have their defaults, and the budget is their sum. With
- * one, groups and entries shrink with it but do not grow (larger groups make a restart longer, more entries
- * serve only a follower that lags), and the cache of keys gets the rest. Throws `CONFIG` for a budget
- * out of its bounds, and when the parts do not fit.
+ * Explicit settings are never changed. Without a budget, the other parts have their defaults and the budget
+ * is their sum. With one, memtables and the entry cache shrink with it but never grow (larger memtables slow
+ * a restart, and more entries help only a lagging follower), and the key cache gets the rest. Throws `CONFIG`
+ * if the budget is out of bounds or the parts do not fit.
  */
 export function divideMemory(wishes: MemoryWishes): MemoryBounds {
   const { budgetBytes } = wishes;
@@ -40,7 +40,7 @@ export function divideMemory(wishes: MemoryWishes): MemoryBounds {
   const share = budgetBytes === undefined ? 1 : shareOfDefaults(wishes, budgetBytes);
   const derived = (bytes: number): number => Math.max(derivedBytesMin, Math.floor(bytes));
   const groupBytesMax = wishes.groupBytesMax ?? derived(share * group.default);
-  // Groups that are held at their least have taken more than their share.
+  // Memtables at their minimum size may have taken more than their share.
   const leftBytes =
     (budgetBytes ?? Infinity) - groupsHeld * groupBytesMax - (wishes.cacheBytesMax ?? derivedBytesMin);
   const entryCacheBytesMax =
@@ -55,7 +55,7 @@ export function divideMemory(wishes: MemoryWishes): MemoryBounds {
   return bounds;
 }
 
-/** What each part may take of the budget. */
+/** The limit of each part of the budget. */
 export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, number> {
   return {
     keys: store.cacheBytesMax,
@@ -64,7 +64,9 @@ export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, nu
   };
 }
 
-/** How much of their defaults groups and entries get, where they are not set: at most 1. */
+/**
+ * The fraction of their defaults, at most 1, that memtables and the entry cache get when they are not set.
+ */
 function shareOfDefaults(wishes: MemoryWishes, budgetBytes: number): number {
   const { cacheBytesMax = derivedBytesMin, groupBytesMax, entryCacheBytesMax } = wishes;
   const takenBytes = cacheBytesMax + groupsHeld * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);

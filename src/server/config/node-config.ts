@@ -1,5 +1,5 @@
-// Every number a node can be tuned by: default, bounds, unit and words of each, in groups. Limits of the
-// formats are not here: they are the same on all nodes (`kvLimits`, `wireLimits`, `entryLimits`).
+// Declares every node setting with its default, bounds, unit and description. Format limits (`kvLimits`,
+// `wireLimits`, `entryLimits`) are not settings, because they must be equal on all nodes.
 
 import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -103,7 +103,10 @@ const limitsSettings = {
   },
 } as const satisfies Settings;
 
-/** The active layer must not grow without bound while a batch is slow: at so many groups applying waits. */
+/**
+ * Applying pauses when the active memtable reaches this multiple of `groupBytesMax`, which bounds its growth
+ * during a slow flush.
+ */
 export const backlogGroups = 2;
 
 const storeSettings = {
@@ -124,7 +127,7 @@ const storeSettings = {
   cacheBytesMax: {
     default: 48 * mebibyte,
     min: 1,
-    // The cache finds its records by offsets of 31 bits.
+    // The cache addresses its records by 31-bit offsets.
     max: 2 * gibibyte,
     unit: 'bytes',
     words: 'of keys in use, and their values, kept in memory',
@@ -200,7 +203,7 @@ const scrubSettings = {
   },
 } as const satisfies Settings;
 
-/** What a cluster file may say, by group. */
+/** The settings that a cluster file accepts, by group. */
 export const nodeSettings = {
   raft: raftSettings,
   wal: walSettings,
@@ -228,11 +231,14 @@ export type NodeConfig = {
   readonly [Group in SettingGroup]: ValuesOf<(typeof nodeSettings)[Group]>;
 } & {
   /**
-   * Leaders may answer reads of that level by a lease, without asking the others. Where one dies it is
-   * followed only after an election timeout.
+   * Lets the leader serve lease reads without contacting a quorum. The cost is that a dead leader is replaced
+   * only after a full election timeout.
    */
   readonly leaderLease: boolean;
-  /** Longest stretch of applying or reading before other events are looked at. Not in a cluster file. */
+  /**
+   * The longest time spent applying or reading before yielding to the event loop. Cannot be set in a cluster
+   * file.
+   */
   readonly sliceMs: Millis;
 };
 
@@ -262,7 +268,7 @@ export function validateNodeConfig(config: NodeConfig): void {
   }
 }
 
-/** The settings in which two configurations differ, as a cluster file names them. */
+/** The settings that differ between two configurations, by their names in the cluster file. */
 export function changedSettings(before: NodeConfig, after: NodeConfig): string[] {
   const ofGroups = (Object.keys(nodeSettings) as SettingGroup[]).flatMap((group) => {
     const [old, now]: ValuesOf<Settings>[] = [before[group], after[group]];

@@ -1,5 +1,5 @@
-// What a cluster file says of certificates, and the files that a node reads for it: its own certificate and
-// key, the authorities that it trusts, and who is denied.
+// The TLS section of the cluster file, and the loading of the files it names: the node's certificate and key,
+// the trusted CAs and the deny list.
 
 import { lstatSync, readFileSync, statSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
@@ -28,20 +28,20 @@ export interface TlsFiles {
 }
 
 export interface TlsConfig {
-  /** The name of the cluster, as its certificates have it. */
+  /** The cluster name used in its certificates. */
   readonly cluster: string;
-  /** Where the files are. */
+  /** The directory that holds the files. */
   readonly folder: string;
   /** File names that differ from those of `kvorum cert`. */
   readonly files?: TlsFiles;
-  /** `none`: clients may come without a certificate. */
+  /** `none` lets clients connect without a certificate. */
   readonly clients: 'required' | 'none';
-  /** For whom certificates of other authorities speak: `node/<id>` or `user/<name>`, by DNS name. */
+  /** Maps DNS names in certificates from external CAs to identities: `node/<id>` or `user/<name>`. */
   readonly names: ReadonlyMap<string, string>;
 }
 
 /**
- * Changes with each change of a file that `loadTlsPolicy` reads, or when one cannot be looked at. Never
+ * A string that changes whenever a file that `loadTlsPolicy` reads changes or becomes inaccessible. Never
  * throws.
  */
 export function versionOf(tls: TlsConfig, nodeId: NodeId): string {
@@ -99,7 +99,7 @@ export function loadDenied(tls: TlsConfig, nodeId: NodeId): ReadonlySet<string> 
 
 function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
   const path = filesOf(tls, nodeId).denied;
-  // A mistyped name or a link that leads nowhere is not an empty list: denied peers would be let in.
+  // A mistyped name or a dangling link must not count as an empty list, or denied peers would be admitted.
   const isAbsent = tls.files?.denied === undefined && !lstatSync(path, { throwIfNoEntry: false });
   return isAbsent ? { source: path, text: '' } : read(path, 'denied');
 }
@@ -132,7 +132,7 @@ function checkTaken(credentials: Credentials, path: string): void {
   }
 }
 
-/** For whom the own certificate speaks, as others will judge it. */
+/** The identity that peers will derive from this node's certificate. */
 function identityOf(chain: Chain, rules: IdentityRules, path: string): Identity {
   try {
     return judge(chain.leaf, rules, chain);

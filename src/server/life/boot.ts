@@ -1,6 +1,6 @@
-// What a node's disk says about it: which node it is, whether it is part of a cluster, which store and log
-// are in use, and the log it left. Every crash of the first start is recognised by the order of its writes
-// (cluster/formation-record.ts); a node that cannot tell stops. All of it is synchronous.
+// Reads and initializes a node's data directory: its identity, its cluster record, the store and log in use,
+// and the log itself. The order of the writes (cluster/formation-record.ts) makes every crash during
+// bootstrap recognizable; in any other state the node stops. All functions are synchronous.
 
 import type { Disk, NodeId, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -42,13 +42,13 @@ import { checkLogLevels } from '../replica/entry-checks.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
 import { spareSegmentsMaxOf } from '../space/log-retention.js';
 
-/** The data folder without its store and log. */
+/** The metadata of the data directory, without the store and the log. */
 export interface Folder {
   readonly instanceId: string;
   /** Absent for a node that was never part of a cluster. */
   readonly record: FormationRecord | undefined;
   readonly current: Current;
-  /** Noted by an earlier process of this node. */
+  /** Corruption recorded by an earlier process of this node. */
   readonly damage: Damage | undefined;
 }
 
@@ -60,21 +60,22 @@ export interface OpenedLog {
 
 export interface BootOptions {
   readonly env: ServerEnv;
-  /** Among the members. */
+  /** The member id. */
   readonly nodeId: NodeId;
-  /** In the data folder, when that is another one: a name that was used before is not used as an id again. */
+  /** The name in the data directory, if it differs from `nodeId`. A name is never reused as an id. */
   readonly name?: string | undefined;
   readonly config: NodeConfig;
   readonly software: Software;
   onFailure(error: Error): void;
 }
 
-/** Entry 1 counts as written in this term; elections begin in the next. */
+/** The term of entry 1. Elections begin in the next term. */
 export const formationTerm = 1;
 
 /**
- * Reads who this node is and what is in use, and removes what is left of a log that is not. Throws `IDENTITY`
- * (folder of another node or cluster), `FORMAT` (the software is too old), `DIVERGED`, `CORRUPT` or `DISK`.
+ * Reads the node's identity and the names of the store and log in use, and removes the remains of an unused
+ * log. Throws `IDENTITY` (the directory belongs to another node or cluster), `FORMAT` (the software is too
+ * old), `DIVERGED`, `CORRUPT` or `DISK`.
  */
 export function openFolder({ env, nodeId, name = nodeId, software }: BootOptions): Folder {
   const { disk, entropy } = env;
@@ -91,7 +92,7 @@ export function openFolder({ env, nodeId, name = nodeId, software }: BootOptions
     checkKnownLevel(record.formation.formatLevel, software, 'the cluster was formed at');
   }
   const inUse = readCurrent(disk);
-  // To guess would be to remove the other log, which may be the one that others rely on.
+  // A guess would remove the other log, which may be the one that peers rely on.
   if (inUse === undefined && record?.namesPair === true)
     throw lost('current.json', 'cluster.json', undefined);
   const current = inUse ?? firstCurrent;
@@ -99,12 +100,13 @@ export function openFolder({ env, nodeId, name = nodeId, software }: BootOptions
   if (noted === undefined) clearNote(disk);
   const damage = damageNoted(disk, current, noted);
   clearLog(disk, nextLogName(current));
-  // Not only when the log is opened: the store is opened before it, and on a full disk needs their room.
+  // This cannot wait until the log is opened: the store opens first, and on a full disk it needs the space of
+  // the spare segments.
   removeSpares(disk, current.log);
   return { instanceId, record, current, damage };
 }
 
-/** A member with another history does not run until somebody has decided which one counts. */
+/** A member whose history diverged does not start until the operator has chosen which history to keep. */
 function damageNoted(disk: Disk, current: Current, noted: Noted | undefined): Damage | undefined {
   if (noted?.what !== 'history') return noted;
   if (walExists(disk, current.log)) throw undecided(noted);
@@ -121,9 +123,9 @@ function undecided({ name, message }: OtherHistory): KvorumError {
 }
 
 /**
- * Opens the log of a node that is, or was about to become, a member; `undefined` for one that never was. The
- * state machine is loaded: the log must reach its applied index. Throws as `openWal` does, and `CORRUPT` when
- * a part of the folder is gone.
+ * Opens the log of a node that is a member or was becoming one; returns `undefined` for any other node. The
+ * state machine must be loaded, because the log must reach its applied index. Throws as `openWal` does, and
+ * `CORRUPT` if part of the data directory is missing.
  */
 export function openFolderLog(
   options: BootOptions,
@@ -143,7 +145,7 @@ export function openFolderLog(
   return openLog(options, record.formation, current, stateMachine.appliedIndex);
 }
 
-/** Makes this node a member on disk: durable when it returns. The node was not part of a cluster before. */
+/** Durably initializes an empty node's data directory as that of a member. */
 export function formOnDisk(
   options: BootOptions,
   membership: Membership,
@@ -155,8 +157,8 @@ export function formOnDisk(
 }
 
 /**
- * Makes the log that will take the place of the one in use: durable when it returns, and not in use yet.
- * Without a base it begins with the formation.
+ * Durably creates the log that will replace the current one, without switching to it. Without a `base` it
+ * begins with the bootstrap entry.
  */
 export function makeNextLog(
   options: BootOptions,
@@ -193,7 +195,7 @@ export function openLog(
   });
   const { currentTerm } = recovered.hardState;
   if (currentTerm > termMax) {
-    // Repaired as damage is: with the largest term that the others know.
+    // Treated as corruption, so the repair adopts the highest term that the peers know.
     wal.close(() => undefined);
     const message = `the log says that this node is in term ${currentTerm}; no term is above ${termMax}`;
     throw new KvorumError('CORRUPT', message, { details: { file: directory } });
@@ -211,7 +213,7 @@ function finishForming(
 ): OpenedLog {
   const { formation } = membership;
   if (!hasLog) {
-    // After a restore the store holds what the log begins after, and the formation is no entry of it.
+    // After a restore the log begins after the store's applied index and has no bootstrap entry.
     const { appliedIndex: index, appliedTerm: term } = stateMachine;
     const base = index > 0 ? { index, term } : undefined;
     const currentTerm = Math.max(formationTerm, term);
@@ -224,8 +226,8 @@ function finishForming(
       base,
     );
   }
-  // Opening makes durable what is there: of a log that an earlier process made, the system may have told and
-  // not kept. The record that misses it comes after.
+  // Opening syncs the log, which an earlier process may have left only in the page cache. The `formed`
+  // record, after which a missing log counts as lost, must be written after that.
   const opened = openLog(options, formation, current, stateMachine.appliedIndex);
   try {
     writeCurrent(options.env.disk, current);
@@ -250,7 +252,7 @@ function segmentOptions(
   return { disk, directory, entropy, clusterId, nodeId: name, segmentBytes: config.wal.segmentBytes };
 }
 
-/** `file`: the part of the folder that the others can give back. */
+/** `file` is set if peers can repair the missing part. */
 function lost(what: string, present: string, file: string | undefined): KvorumError {
   const message = `${what} is missing from the data folder while ${present} is there`;
   const advice = file === undefined ? ': restore the folder, or replace the member' : '';
@@ -258,8 +260,8 @@ function lost(what: string, present: string, file: string | undefined): KvorumEr
 }
 
 /**
- * The cluster file only forms a cluster: later it says where members are now, and must still say who they
- * are.
+ * Reports where the cluster file differs from the recorded membership. After bootstrap the file only supplies
+ * addresses, but it should still list the members.
  */
 export function reportDifferences(
   report: Report<NodeEvent>,

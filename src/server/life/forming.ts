@@ -1,11 +1,12 @@
-// First start: empty nodes become a cluster exactly once. The node with the smallest id forms it, and only
-// after every member of the cluster file says at its own address, at the same time, that it is empty too.
-// Everyone else waits to be told by a node that is formed. The state begins with the highest format level
-// that all of them know. An unformed node has no log, no term and no vote to give.
+// Bootstraps a cluster from empty nodes, exactly once. The node with the smallest id does it, and only while
+// every member in the cluster file reports at its own address that it is empty too. The others wait for a
+// bootstrapped node to send them the configuration. The initial format level is the highest that all members
+// support. Until then a node has no log, term or vote.
 //
-// Nobody can prove anything yet. What is believed is what comes from a member's address as the cluster file
-// has it: an empty node is one that answers there, and the formation, with the cluster's secret, goes only
-// there and is taken only from who has received a number at its own (server/peers/peers.ts).
+// No shared secret exists yet, so trust rests on the addresses in the cluster file. A node counts as empty
+// only if it responds at its address. The bootstrap configuration and the cluster secret are sent only to
+// that address, and accepted only from a peer that echoes a nonce sent to its own address
+// (server/peers/peers.ts).
 
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -26,10 +27,7 @@ export interface FormingOptions {
   drawSecret(): ClusterSecret;
 }
 
-/**
- * `join`: make this formation durable. `stop`: this node may not go on, for this reason. `wait`: nothing
- * new.
- */
+/** `join`: persist this membership. `stop`: stop the node with this error. `wait`: nothing to do yet. */
 export type FormingStep =
   | { readonly kind: 'join'; readonly membership: Membership }
   | { readonly kind: 'stop'; readonly error: KvorumError }
@@ -48,30 +46,33 @@ export class FirstStart {
     this.options = options;
   }
 
-  /** Members that have not answered yet. */
+  /** Members that have not responded yet. */
   get missing(): NodeId[] {
     const { own } = this.options;
     return own.memberIds.filter((nodeId) => nodeId !== own.nodeId && !this.emptyPeers.has(nodeId));
   }
 
-  /** Nothing has been heard yet; a cluster of one forms by itself. */
+  /** The first step, before any peer has responded. A single-node cluster bootstraps immediately. */
   begin(): FormingStep {
     return this.formIfComplete();
   }
 
-  /** The peer answers at its address that it is empty. */
+  /** The peer reported at its address that it is empty. */
   heard({ nodeId, instanceId, formatLevelMax }: PeerHello): FormingStep {
     if (instanceId === undefined) return { kind: 'wait' };
     this.emptyPeers.set(nodeId, { instanceId, formatLevelMax });
     return this.formIfComplete();
   }
 
-  /** The peer answers no more: it may come back wiped, or as a member of a cluster. */
+  /** The peer disconnected. It may return wiped, or as a member of a cluster. */
   gone(peer: NodeId): void {
     this.emptyPeers.delete(peer);
   }
 
-  /** A member tells what this node is. Throws for bytes that are no formation, which is the link's fault. */
+  /**
+   * A member sent this node its membership. Throws if the frame cannot be decoded, which counts as an error
+   * of the link.
+   */
   told(nodeId: NodeId, frame: PeerFormation): FormingStep {
     const { own } = this.options;
     const formation = decodeFormation(frame.formation);

@@ -1,4 +1,4 @@
-// What this node says of itself to peers and clients when a link opens.
+// Builds this node's handshake messages for peers and clients.
 
 import { encodeFormation } from '../../wire/commands/entry-codec.js';
 import type { ServerHello } from '../../wire/clients/answers.js';
@@ -11,7 +11,7 @@ import type { OwnIdentity } from '../cluster/identity.js';
 import type { OwnSide } from '../peers/own-side.js';
 import { formatLevelOf, type Running } from './standing.js';
 
-/** Of a node that is part of no cluster yet. */
+/** The handshake identity of a node that belongs to no cluster yet. */
 export function unformedSide({ nodeId, instanceId, memberIds, formatLevelMax }: OwnIdentity): OwnSide {
   return { kind: 'unformed', nodeId, formatLevelMax, instanceId, memberIds };
 }
@@ -24,7 +24,7 @@ export function memberSide(
   return { kind: 'member', nodeId, formatLevelMax, formation, secret, claim: { incarnation, ...claim } };
 }
 
-/** What makes a node a member that missed the forming; `echoes` as in the frame. */
+/** The frame that gives an empty member its membership. `echoes` is described in `PeerFormation`. */
 export function formationFrame(
   { formation, secret }: Membership,
   formatLevel: number,
@@ -36,7 +36,7 @@ export function formationFrame(
   return { kind: 'formation', formation: bytes, secret: secret.forMember(), formatLevel, echoes, ...members };
 }
 
-/** `view`: where members are now. */
+/** `view` supplies the members' current addresses. */
 export function serverHelloOf(view: ClusterView, running: Running): ServerHello {
   const { own, formation, replica, opened } = running;
   const { compactedRevision } = opened.stateMachine;

@@ -1,10 +1,11 @@
-// Puts a snapshot that arrived in full in the place of the node's own store and log, within the process.
-// "If existing log entry has same index and term as snapshot's last included entry, retain log entries
-// following it"; otherwise "discard the entire log" (Figure 13 of the paper, §7): then a new log, which
-// begins after the snapshot, is made beside the old one, and one file changes from the old pair to the new
-// (storage/folder/current.ts). Must never stop the replica before the new store was opened and looked at and
-// all room on the disk was taken, nor make a promise of its smaller. A crash at any step leaves the
-// old pair or the new one.
+// Replaces the node's store and log with a fully received snapshot, without a restart. "If existing log entry
+// has same index and term as snapshot's last included entry, retain log entries following it"; otherwise
+// "discard the entire log" (Figure 13 of the paper, §7). In the second case a new log is created next to the
+// old one, and one file switches both store and log (storage/folder/current.ts), so a crash leaves either the
+// old or the new ones.
+//
+// The replica stops only after the new store has been opened and checked and all disk space has been
+// allocated. Its hard state never goes backwards.
 
 import { assert, assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -28,33 +29,34 @@ import type { NewPair } from './rebuild.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../snapshots/receiver.js';
 import { StagingRoom } from '../snapshots/staging-room.js';
 
-/** What takes part now: the part of it that an install looks at. */
+/** The parts of the running state that an install needs. */
 export interface Installed {
   readonly formation: Formation;
   readonly current: Current;
   readonly replica: { readonly raft: Raft; readonly promises: HardState };
 }
 
-/** The node that the snapshot is for. */
+/** The node that installs the snapshot. */
 export interface InstallHost {
-  /** It is on its way out: nothing is installed any more. */
+  /** The node is stopping, so no install may begin. */
   isEnding(): boolean;
   running(): Installed;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
-  /** From here until `ended` the node does not stop. */
+  /** Delays the node's shutdown until `ended`. */
   begun(): void;
-  /** Ends the replica: no more steps and messages, log and store closed. Then its last promises. */
+  /** Stops the replica and closes its log and store, then passes its final hard state to `done`. */
   endReplica(done: EndDone): void;
   /**
-   * The pair in use from now on; absent when the replica goes on as it is. `released` when all is in order.
+   * `pair` is the new store and log, or `undefined` if the replica continues unchanged. Calls `released`
+   * after cleanup.
    */
   ended(pair: NewPair | undefined, released: () => void): void;
 }
 
-/** After the disk was found full, no snapshot is taken and no repair tried again for this long. */
+/** After a full disk, snapshots and repairs are retried only after this delay. */
 export const noSpacePauseMs = 2_000;
 
-/** Receives snapshots for a node, one after the other, and installs those that it needs. */
+/** Receives snapshots one at a time and installs those that the node needs. */
 export class Installer {
   readonly receiver: SnapshotReceiver;
   private readonly options: PairOptions;
@@ -80,8 +82,8 @@ export class Installer {
   }
 
   /**
-   * Not where it is committed here, nor "if existing log entry has same index and term as snapshot's last
-   * included entry: retain log entries following it" (Figure 13). The own log and store have it all then.
+   * A snapshot is not needed if its index is committed locally, or "if existing log entry has same index and
+   * term as snapshot's last included entry" (Figure 13). The local log and store then cover it.
    */
   private isNeeded(index: LogIndex, term: Term): boolean {
     const { raft } = this.host.running().replica;
@@ -90,7 +92,7 @@ export class Installer {
 
   private install(staged: StagedSnapshot, released: () => void): void {
     const { host } = this;
-    // The node stops: the next start finds the staging store as it is.
+    // The node is stopping. The staging store is left for the next start.
     if (host.isEnding()) return;
     host.begun();
     const { formation, current, replica } = host.running();
@@ -134,26 +136,28 @@ type EndDone = (error: Error | undefined, hardState: HardState | undefined) => v
 export interface Replaced {
   readonly formation: Formation;
   readonly current: Current;
-  /** Whether the own log neither holds the entry of this index and term nor has it behind it. */
+  /** Whether the entry with this index and term is neither in the local log nor already committed. */
   isNeeded(index: LogIndex, term: Term): boolean;
-  /** What it has promised so far. */
+  /** The replica's current hard state. */
   promised(): HardState;
   end(done: EndDone): void;
 }
 
-/** Unless it was installed the replica goes on as it is, and the staging store was removed. */
+/**
+ * Unless the snapshot was installed, the replica continues unchanged and the staging store has been removed.
+ */
 export type InstallOutcome =
   /** `pair` is in use from now on. */
   | { readonly kind: 'installed'; readonly pair: NewPair }
-  /** It was not needed, or could not be used. */
+  /** The snapshot was not needed or not usable. */
   | { readonly kind: 'discarded' }
-  /** The disk has no room for the new log. */
+  /** The disk has no space for the new log. */
   | { readonly kind: 'noSpace' };
 
 /**
- * Installs what arrived if it is still needed. The replica goes on until all that can be refused is
- * behind: the store was opened, and all room on the disk is taken. An error, given to `done` or thrown, is
- * the end of the node: a store that cannot be closed, a replica that lost what it wrote.
+ * Installs a staged snapshot if it is still needed. The replica keeps running until every step that may fail
+ * harmlessly is done: the store is open and all disk space is allocated. An error, passed to `done` or
+ * thrown, stops the node; examples are a store that cannot be closed and a replica that lost a write.
  */
 export function installSnapshot(
   options: PairOptions,
@@ -166,7 +170,7 @@ export function installSnapshot(
   const { report } = options.env;
   const discard = (kind: 'discarded' | 'noSpace' = 'discarded'): void => {
     stores.remove(storeName, (error) => {
-      // What is left of it is where the next snapshot goes on, or is removed at the next start.
+      // Any remains are reused by the next snapshot or removed at the next start.
       if (error !== undefined) report({ kind: 'snapshotNotRemoved', error: error.message });
       done(undefined, { kind });
     });
@@ -181,7 +185,7 @@ export function installSnapshot(
   }
   openStore(options, storeName, (error, opened) => {
     if (opened === undefined) {
-      // Nothing that is in use is damaged, whatever is wrong with what was to take its place.
+      // A bad staging store does not affect the data in use.
       if (!KvorumError.is(error)) {
         done(error, undefined);
         return;
@@ -198,13 +202,13 @@ export function installSnapshot(
     const close = (then: () => void): void => {
       opened.store.close((closeError) => (closeError === undefined ? then() : done(closeError, undefined)));
     };
-    // The replica went on while the store was opened, and may have got there by itself.
+    // The replica kept running while the store was opened, and may have caught up.
     if (!replaced.isNeeded(index, term)) close(discardUnneeded);
     else replace(options, replaced, staged, opened, done, () => close(() => discard('noSpace')));
   });
 }
 
-/** `noRoom`: the disk is full; nothing was changed, and the replica goes on. */
+/** Calls `noRoom` if the disk is full. Nothing has changed then, and the replica continues. */
 function replace(
   options: PairOptions,
   replaced: Replaced,
@@ -236,7 +240,7 @@ function replace(
       done(error, undefined);
       return;
     }
-    // A replica makes no promise on its way out. If it did, it must keep it.
+    // A stopping replica should not change its hard state. If it did, the new log must preserve the change.
     if (!isSame(promised, before)) makeLog(promised);
     commitCurrent(disk);
     const pair = { current: next, opened, log: openLog(options, formation, next, index) };

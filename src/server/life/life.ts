@@ -1,8 +1,7 @@
-// What this node is in its cluster, from what its disk holds to a replica that takes part: opens the disk,
-// forms the cluster at the first start, waits while a damaged disk is repaired, and puts a new replica in the
-// place of the old one when a snapshot is installed. Every change of its standing (standing.ts) is here. One
-// file says which store and log are in use (storage/folder/current.ts). Must never answer for a state that it
-// does not understand: what is thrown here stops the node.
+// Drives the node's lifecycle: opens the data directory, bootstraps the cluster, waits for peers before
+// repairing corruption, and replaces the replica when a snapshot is installed. All lifecycle state
+// transitions (standing.ts) happen here. One file names the store and log in use (storage/folder/current.ts).
+// Any error thrown here stops the node, which must not serve from a state it does not understand.
 
 import { assert, assertNever } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
@@ -64,19 +63,22 @@ import {
 } from './standing.js';
 
 export interface LifeOptions {
-  /** Disk, timers and stores are contained: what is thrown in a callback of theirs stops the node. */
+  /**
+   * Disk, timers and stores are wrapped in the error boundary: an error thrown in their callbacks stops the
+   * node.
+   */
   readonly env: ServerEnv;
   readonly stores: Stores;
   readonly nodeId: NodeId;
-  /** In the data folder, when that is another one. */
+  /** The name in the data directory, if it differs from `nodeId`. */
   readonly name?: string | undefined;
   readonly view: ClusterView;
   readonly config: NodeConfig;
-  /** What this node can work with. */
+  /** The formats that this build supports. */
   readonly software: Software;
   readonly version: string;
   readonly pid: number;
-  /** What is wrong around the node, such as its certificate, in words; empty when nothing is. */
+  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly trouble: () => string;
   readonly clients: Pick<Clients, 'notifyLeader' | 'greetAgain' | 'closeAll'>;
   readonly peers: Peers;
@@ -86,9 +88,9 @@ export interface LifeOptions {
   expectMember(node: ExpectedNode): void;
   fail(error: Error): void;
   wake(): void;
-  /** The members that this node has to do with may be others now. */
+  /** The set of peers or their addresses may have changed. */
   membersChanged(): void;
-  /** Runs a piece of work; what it throws stops the node. */
+  /** The error boundary: an error thrown by the callback stops the node. */
   readonly contain: Contain;
 }
 
@@ -118,22 +120,22 @@ export class Life {
     return this.now;
   }
 
-  /** The standing of a node that takes part; `undefined` in every other one. */
+  /** The lifecycle state if it is `running`; otherwise `undefined`. */
   get running(): Running | undefined {
     return this.now.kind === 'running' ? this.now : undefined;
   }
 
-  /** How often store and log were replaced, by a snapshot or a repair; 0 at the start. */
+  /** How many times a snapshot or a repair has replaced the store and log in this process. */
   get generation(): number {
     return this.generationCount;
   }
 
-  /** This node's own view of itself. The one place that makes it, whoever asks. */
+  /** This node's local status. All callers get it from here. */
   status(): NodeStatus {
     return statusOf(this.options, this.now);
   }
 
-  /** Reads the disk and goes on from what it holds; `opened` when links may be made. */
+  /** Opens the data directory and enters the matching state. Calls `opened` once peers may connect. */
   open(opened: () => void): void {
     const { nodeId, view } = this.options;
     const folder = openFolder(this.disk);
@@ -153,12 +155,12 @@ export class Life {
     });
   }
 
-  /** Calls `done` when nothing is being replaced; from then on nothing will be. */
+  /** Blocks new storage replacements and calls `done` once none is in progress. */
   settle(done: () => void): void {
     this.replacements.settle(done);
   }
 
-  /** Ends the replica: its log and the store are closed when `done`. */
+  /** Stops the replica, closes its log and the store, then calls `done`. */
   close(done: (error: Error | undefined) => void): void {
     const opened = storeOf(this.now);
     const closeStore = (error: Error | undefined): void => {
@@ -169,7 +171,7 @@ export class Life {
     else closeStore(undefined);
   }
 
-  /** What looks whole at the next start may not be: it must know. */
+  /** Writes a corruption marker, because the next start might not detect the corruption by itself. */
   noteDamage(error: Error): void {
     const formation = formationOf(this.now);
     const { current } = this.now;
@@ -186,9 +188,9 @@ export class Life {
     }
   }
 
-  // ---- what is said to peers and clients, and what peers say
+  // ---- handshakes with peers and clients
 
-  /** What this node is on its links to the others. */
+  /** This node's identity in peer handshakes. */
   own(): OwnSide {
     const standing = this.now;
     switch (standing.kind) {
@@ -207,14 +209,14 @@ export class Life {
     }
   }
 
-  /** `undefined` unless requests can be answered. */
+  /** `undefined` unless the node can serve requests. */
   serverHello(): ServerHello | undefined {
     const { running } = this;
     if (running === undefined || running.replica.isHalted) return undefined;
     return serverHelloOf(this.options.view, running);
   }
 
-  /** Judges what anybody may say (server/peers/peers.ts). */
+  /** Validates an unauthenticated hello (server/peers/peers.ts). */
   judgeHello(hello: PeerHello): PeerRefusal | undefined {
     const standing = this.now;
     if (standing.kind === 'opening') throw stillOpening();
@@ -222,23 +224,23 @@ export class Life {
     return refusePeer(standing.own, formationOf(standing), hello, view);
   }
 
-  /** Judges a member that proved itself. */
+  /** Validates an authenticated member. */
   judge(peer: ProvedPeer): PeerRefusal | undefined {
     const standing = this.memberNow();
     const { own } = standing;
     if (this.options.view.isRemoved(peer.nodeId)) return refuseRemoved(peer.nodeId);
-    // Older software would go by the members of the formation.
+    // Older software would ignore membership changes and use the bootstrap configuration.
     const least = this.options.view.claim === undefined ? 0 : memberChangesLevel;
     const refusal = refuseLevel(own, Math.max(least, formatLevelOf(standing)), peer);
     if (refusal !== undefined) return refusal;
     const error = outdatedBy(own, peer);
     if (error === undefined) return undefined;
     this.options.fail(error);
-    // Not FORMAT: that ends the one who hears it, and the other side is as new as its store.
+    // Not `FORMAT`, which would stop the peer although its software is new enough.
     return { kind: 'refusal', code: 'PROTOCOL', message: error.message };
   }
 
-  /** A member has proved itself; what it says is of now. */
+  /** A member has authenticated, so its claims are current. */
   heard(peer: ProvedPeer, hasLost: boolean): void {
     const standing = this.memberNow();
     this.options.contain(() => {
@@ -253,7 +255,7 @@ export class Life {
     });
   }
 
-  /** A peer answers at its address that it is part of no cluster, as this node. */
+  /** While this node is empty, a peer reported at its address that it is empty too. */
   peerEmpty(hello: PeerHello): void {
     this.whileForming(({ firstStart }) => firstStart.heard(hello));
   }
@@ -262,7 +264,7 @@ export class Life {
     if (this.now.kind === 'forming') this.now.firstStart.gone(peer);
   }
 
-  /** Who answers at a member's address turns this node away, which is part of no cluster. */
+  /** The node at a member's address rejected this empty node. */
   turnedAway(refusal: PeerRefusal): void {
     this.whileForming(() => {
       const error = turnedAwayFor(refusal);
@@ -270,12 +272,15 @@ export class Life {
     });
   }
 
-  /** A member tells this node, which is part of no cluster, what it is. */
+  /** A member sent this empty node its membership. */
   told(peer: NodeId, frame: PeerFormation): void {
     this.whileForming(({ firstStart }) => firstStart.told(peer, frame));
   }
 
-  /** Of who forms the cluster with this node, or was taken in since; who may join is taken in first. */
+  /**
+   * The membership frame for an empty peer that is a founding member or has been added since. A peer that may
+   * join but has not been added yet is queued for that, and gets `undefined`.
+   */
   formationFrame(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerFormation | undefined {
     const standing = this.memberNow();
     const { view } = this.options;
@@ -284,7 +289,7 @@ export class Life {
       return formationFrame(this.record.membership, level, echoes, undefined);
     }
     if (view.hasApplied(instanceId)) {
-      // The node begins with what it is told, and must never have to take it back.
+      // The peer persists this membership and can never roll it back, so it must be committed.
       if (view.claim?.areMembersDecided !== true) return undefined;
       return formationFrame(this.record.membership, level, echoes, view.claim);
     }
@@ -299,8 +304,7 @@ export class Life {
     const forming = this.now;
     if (forming.kind !== 'forming') return;
     const step = next(forming);
-    // Contained here: what goes wrong in forming is this node's own end, not a fault of the link that told of
-    // it.
+    // A bootstrap failure must stop this node, not just close the link that triggered it.
     this.options.contain(() => this.takeFormingStep(forming, step));
   }
 
@@ -320,12 +324,12 @@ export class Life {
     return memberSide(standing.own, this.record.membership, claim);
   }
 
-  // ---- from the disk to a replica
+  // ---- from the data directory to a running replica
 
   private begin(own: OwnIdentity, { record, current }: Folder, found: OpenedFolder): void {
     const formation = record?.formation;
     if (record !== undefined) this.record.begin(record);
-    // Who has joined finds the others by it, and has nothing else to go by yet.
+    // A node that has just joined has only this record to find its peers.
     this.hearNoted(record?.members);
     this.options.view.admit(record?.admits ?? []);
     if (record !== undefined) reportDifferences(this.env.report, this.options.view.members, record);
@@ -364,7 +368,8 @@ export class Life {
         this.record.begin(step.membership);
         this.hearNoted(step.membership.members);
         this.run(own, formation, { current, opened, log });
-        // All links were greeted as an unformed node: greet anew, which also tells the others of the cluster.
+        // All handshakes presented this node as empty. Repeating them also announces the cluster to the
+        // peers.
         this.options.peers.reconnectAll('the cluster is formed');
         return;
       }
@@ -406,7 +411,7 @@ export class Life {
           return;
         }
         this.replacePair(own, formation, pair, () => undefined);
-        // All links were greeted by a node without a term.
+        // The earlier handshakes carried no term.
         this.options.peers.reconnectAll('the damaged disk is replaced');
       });
     };
@@ -418,7 +423,7 @@ export class Life {
     this.now = { kind: 'recovering', own, formation, current, opened, wait };
   }
 
-  /** Without a log to go by: those of the store, or what the folder has noted of them. */
+  /** Without a usable log, uses the newer of the memberships in the store and in `cluster.json`. */
   private followKnownMembers(formation: Formation, opened: OpenedStore | undefined): void {
     const { view } = this.options;
     const stored = opened?.stateMachine.configuration;
@@ -433,7 +438,7 @@ export class Life {
     const { current, opened, log } = pair;
     const { peers } = this.options;
     this.env.report({ kind: 'replicaStarted', clusterId: formation.clusterId });
-    // A snapshot may have brought them.
+    // A snapshot may have changed the membership.
     const { configuration } = opened.stateMachine;
     if (configuration !== undefined) this.record.note(configuration);
     const replica = this.createReplica(formation, current.catchingUp, opened, log);
@@ -492,11 +497,11 @@ export class Life {
     writeCurrent(this.env.disk, current);
     running.current = current;
     this.env.report({ kind: 'votesAgain' });
-    // A leader that changes the members must know that it can count on this one.
+    // New handshakes let the leader count this voter again in membership changes.
     this.options.peers.reconnectAll('this node votes again');
   }
 
-  // ---- another store and log
+  // ---- replacing the store and the log
 
   private createInstaller(): Installer {
     const { peers, clients } = this.options;
@@ -511,7 +516,7 @@ export class Life {
       endReplica: (done) => {
         clients.closeAll('the node installs a snapshot');
         this.close((error) => {
-          // Nothing was acknowledged of what a full disk kept the log from writing.
+          // Writes that failed on a full disk were never acknowledged, so nothing is lost.
           const isLost = error !== undefined && !KvorumError.is(error, 'NO_SPACE');
           done(error, isLost ? undefined : this.runningNow().replica.promises);
         });
@@ -530,13 +535,13 @@ export class Life {
     return this.now;
   }
 
-  /** The node goes on with another store and log; what it had before is removed, then `done`. */
+  /** Continues with a new store and log, removes the old ones, then calls `done`. */
   private replacePair(own: OwnIdentity, formation: Formation, pair: NewPair, done: () => void): void {
     this.generationCount++;
     this.run(own, formation, pair);
-    // By the new log and store, which the replica never went through entry by entry.
+    // The new store and log may hold configuration changes that this node never applied.
     this.options.membersChanged();
-    // At once: the next pair to come puts its log there.
+    // Cleared synchronously, because the next replacement creates its log there.
     clearLog(this.env.disk, nextLogName(pair.current));
     removeUnusedStores(this.env, this.disk.stores, pair.current, () => this.replacements.end(done));
   }

@@ -1,6 +1,6 @@
-// What a data folder tells before a node is started on it: which node it is and where that is reached, so
-// that who joined once is started again with nothing but its folder. Also how a node that joins gets its
-// place there. The folder's lock must be held for the second, not for the first.
+// Reads a node's identity and address from its data directory before it starts, so that a node that has
+// joined can restart from the directory alone. Also joins a node to an existing cluster. Joining requires the
+// directory lock; reading does not.
 
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -18,13 +18,13 @@ import {
 } from '../cluster/formation-record.js';
 
 export interface OwnFolder {
-  /** What the node is called. */
+  /** The node's name. */
   readonly name: string;
-  /** Its id among the members: mostly its name. */
+  /** The member id, usually equal to `name`. */
   readonly nodeId: NodeId;
-  /** Where the members knew it to be when they last changed … */
+  /** The node's address as of the last membership change. */
   readonly address: string | undefined;
-  /** … by an entry, which is newer than what a cluster file says. */
+  /** A configuration entry set `address`, so it overrides the cluster file. */
   readonly isMoved: boolean;
   /** Its role and the member that it is to replace, as of that change. */
   readonly role: MemberRole | undefined;
@@ -32,11 +32,10 @@ export interface OwnFolder {
   readonly record: FormationRecord;
 }
 
-/**
- * `undefined`: the folder is of a node that is part of no cluster yet. Throws `CORRUPT`, `FORMAT` or `DISK`.
- */
+/** Returns `undefined` if the node belongs to no cluster yet. Throws `CORRUPT`, `FORMAT` or `DISK`. */
 export function readOwnFolder(disk: Disk): OwnFolder | undefined {
-  // First, since a folder without one is no node's, and its `cluster.json` may be a cluster file.
+  // Read first: a directory without an identity is not a data directory, and its `cluster.json` may be a
+  // cluster file.
   const identity = identityOf(disk);
   const record = identity && readFormationRecord(disk);
   if (record === undefined || identity === undefined) return undefined;
@@ -50,31 +49,31 @@ export function readOwnFolder(disk: Disk): OwnFolder | undefined {
 
 export interface JoinOptions {
   readonly token: JoinToken;
-  /** It will never vote. */
+  /** Join as a permanent non-voter. */
   readonly isLearner: boolean;
   readonly replaces: NodeId | undefined;
-  /** Sends the request to the leader of the cluster, and gives what it answers. */
+  /** Sends the join request to the leader and resolves with its response. */
   ask(request: Introduction['request']): Promise<Pick<JoinAnswer, 'publicKey' | 'sealed'>>;
-  /** The node is a member, with this id: its name, unless somebody had that before. */
+  /** Called with the member id once the node has joined. The id is its name unless that was used before. */
   joined(nodeId: NodeId): void;
 }
 
 /**
- * Makes the node of this folder a member of a cluster that is there: durable when it resolves, with its id.
- * What a crash interrupts is asked again, and gets the same answer. Rejects with the cluster's refusal,
- * and with `CORRUPT` where a log is left of another node.
+ * Joins the node to an existing cluster; the membership is durable when the promise resolves. After a crash
+ * the request can be repeated and gets the same response. Rejects with the cluster's error, or with `CORRUPT`
+ * if the directory still holds another node's log.
  */
 export async function joinCluster(
   { disk, entropy, name }: { readonly disk: Disk; readonly entropy: Entropy; readonly name: string },
   own: Pick<Newcomer, 'address' | 'formatLevelMax'>,
   { token, isLearner, replaces, ask, joined }: JoinOptions,
 ): Promise<void> {
-  // What it promised in another life is none of a new member's.
+  // A new member must not inherit the votes and entries of an earlier one.
   if (walExists(disk, (readCurrent(disk) ?? firstCurrent).log)) {
     const fact = 'the log is still there, and cluster.json is not, which says whose it is';
     throw new KvorumError('CORRUPT', `${fact}: restore that file, or remove the data folder and join again`);
   }
-  // Its name may be new: the one that it asked with before was taken.
+  // The name may have changed since an earlier attempt that found it taken.
   const { instanceId } = openDataFolder({ disk, entropy, nodeId: name, isFree: true });
   const introduction = new Introduction({ name, instanceId, ...own, isLearner, replaces }, token, entropy);
   const membership = introduction.open(await ask(introduction.request));

@@ -1,7 +1,6 @@
-// What the folder of this node says of its cluster (cluster/formation-record.ts), for as long as the process lives:
-// it follows who the members are. That is for a start without a store to go by, and may be late: a full disk
-// keeps the older one until there is room. Must never say again that the node is about to join: then a log
-// that was lost would not be missed.
+// Keeps `cluster.json` (cluster/formation-record.ts) up to date with the membership while the node runs. The
+// record is only needed for a start without a usable store, so it may lag: on a full disk the write is
+// retried later. It must never return to `forming`, or a lost log would go undetected.
 
 import type { Disk, Timers } from '../../base/env.js';
 import { defined } from '../../base/assert.js';
@@ -12,7 +11,7 @@ import { noSpacePauseMs } from './install.js';
 export interface OwnRecordOptions {
   readonly disk: Disk;
   readonly timers: Timers;
-  /** The node is on its way out, and leaves its folder alone. */
+  /** The node is stopping and must not write to its directory. */
   isEnding(): boolean;
 }
 
@@ -25,17 +24,17 @@ export class OwnRecord {
     this.options = options;
   }
 
-  /** Of a node that is part of a cluster. */
+  /** Only valid once the node belongs to a cluster. */
   get membership(): Membership {
     return defined(this.known, 'what the folder says of the cluster');
   }
 
-  /** The folder says this now. */
+  /** Sets the membership that is already on disk. */
   begin({ formation, secret, memberId, members, admits }: Membership): void {
     this.known = { formation, secret, memberId, members, admits };
   }
 
-  /** An entry about the members is applied. */
+  /** Records an applied configuration entry. */
   note(members: MembersAt): void {
     const { membership } = this;
     if (members.index <= (membership.members?.index ?? 0)) return;

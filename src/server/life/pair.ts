@@ -1,6 +1,6 @@
-// The store and the log that a member runs on: opened together at a start, replaced together by an install or
-// the repair of a damaged disk. One file says which ones are in use (storage/folder/current.ts). What is
-// damaged is told from what else can go wrong; nothing is repaired here.
+// Opens a member's storage: its store and its log, which are opened together and replaced together by a
+// snapshot install or a repair. One file names those in use (storage/folder/current.ts). Corruption is
+// distinguished from other errors here, but not repaired.
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -13,7 +13,7 @@ import type { ServerEnv } from '../events.js';
 import { openFolderLog, type BootOptions, type Folder, type OpenedLog } from './boot.js';
 import { isUnverified, rebuildStore } from './store-rebuild.js';
 
-/** A store and what it is the state of. */
+/** An open store and the state machine loaded from it. */
 export interface OpenedStore {
   readonly store: OpenStore;
   readonly stateMachine: StateMachine;
@@ -26,13 +26,13 @@ export interface PairOptions extends BootOptions {
 export type OpenedFolder =
   /** Without a log the node was never part of a cluster. */
   | { readonly kind: 'open'; readonly opened: OpenedStore; readonly log: OpenedLog | undefined }
-  /** `opened` is absent when it is the store that is damaged; it is closed then. */
+  /** If the store is corrupt, it is closed and `opened` is `undefined`. */
   | { readonly kind: 'damaged'; readonly damage: Damage; readonly opened: OpenedStore | undefined };
 
 /**
- * Opens store and log of a folder. A store that an older release has opened is rebuilt first, under another
- * name: `done` gets what is in use then. `done` gets what is wrong if it is not damage. What is thrown by `done`
- * is not caught.
+ * Opens the store and the log. A store that an older release has opened is first rebuilt under another name,
+ * so `done` also gets the names now in use. Corruption is passed as a result, any other failure as an error.
+ * Errors thrown by `done` are not caught.
  */
 export function openPair(
   options: PairOptions,
@@ -63,8 +63,8 @@ export function openPair(
 }
 
 /**
- * Opens a store and loads what it is the state of; closed again when that fails. `FORMAT`: it is of a format
- * level above the software's.
+ * Opens a store and loads its state machine, closing the store if that fails. `FORMAT` means that its format
+ * level is too new for this software.
  */
 export function openStore(
   options: Pick<PairOptions, 'stores' | 'software' | 'config'>,
@@ -95,8 +95,8 @@ function notOpened(name: string): KvorumError {
 }
 
 /**
- * Removes the stores that are neither in use nor being put together, one after the other. A failure is
- * logged: the next start tries again.
+ * Removes all stores except the current and the staging store, one at a time. A failure is logged, and the
+ * next start retries.
  */
 export function removeUnusedStores(env: ServerEnv, stores: Stores, current: Current, done: () => void): void {
   const failed = (error: Error): void => {

@@ -1,6 +1,6 @@
-// Gives a member whose log or store is damaged a pair to start from again: what is intact of its own disk,
-// and promises that are large enough for all it may have forgotten (recovering.ts). Must never change the
-// pair in use before the new one is durable: a crash on the way leaves the damage to be found again.
+// Gives a member with a corrupt log or store new storage to restart from: its intact local data, and a hard
+// state that covers every vote it may have forgotten (recovering.ts). The storage in use changes only once
+// the new one is durable, so after a crash the corruption is found again.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Term } from '../../raft/types.js';
@@ -23,11 +23,11 @@ export interface RebuildRequest {
   readonly damage: Damage;
   /** Present when the store is intact. */
   readonly opened: OpenedStore | undefined;
-  /** No vote that this node may have forgotten, and that mattered, was for a later term. */
+  /** An upper bound on the term of any forgotten vote that helped to elect a leader. */
   readonly floor: Term;
 }
 
-/** A pair that is in use from now on. */
+/** The store and log that are in use from now on. */
 export interface NewPair {
   readonly current: Current;
   readonly opened: OpenedStore;
@@ -35,8 +35,8 @@ export interface NewPair {
 }
 
 /**
- * `done` gets `DISK` when the disk refuses. If it was full (storage/disk/no-space.ts) nothing was changed:
- * it can be tried again.
+ * `done` gets `DISK` on an I/O error. If the disk was full (storage/disk/no-space.ts), nothing has changed
+ * and the call can be retried.
  */
 export function rebuildPair(
   options: PairOptions,
@@ -52,7 +52,7 @@ export function rebuildPair(
   }
   const { stores } = options;
   const name = stagingStoreName(current);
-  // A part of a snapshot may be in it: the new store begins empty.
+  // The staging store may hold a partial snapshot, and the new store must start empty.
   stores.remove(name, (removeError) => {
     if (removeError !== undefined) {
       done(removeError, undefined);
@@ -70,7 +70,7 @@ export function rebuildPair(
   });
 }
 
-/** Takes all the room on the disk that the new pair needs, or gives the error that there is none. */
+/** Allocates all disk space for the new storage, or returns the out-of-space error. */
 function prepare(
   options: PairOptions,
   { formation, current, floor }: RebuildRequest,
@@ -80,7 +80,7 @@ function prepare(
   const { disk } = options.env;
   const { appliedIndex: index, appliedTerm: term } = opened.stateMachine;
   const base: LogBase | undefined = index > 0 ? { index, term } : undefined;
-  // A vote for itself is a vote for nobody else: in the floor's term this node gives none.
+  // Recording a vote for itself keeps this node from voting for another one in that term.
   const currentTerm = Math.max(floor, base?.term ?? formationTerm);
   const hardState = { currentTerm, votedFor: options.nodeId, commitIndex: base?.index ?? 1 };
   try {
@@ -94,7 +94,7 @@ function prepare(
   }
 }
 
-/** The change itself. */
+/** Switches to the prepared storage. */
 function begin(
   options: PairOptions,
   { formation }: RebuildRequest,
@@ -107,7 +107,7 @@ function begin(
   return { current: next, opened, log: openLog(options, formation, next, opened.stateMachine.appliedIndex) };
 }
 
-/** The error to stop with where nobody can give back what is damaged. */
+/** The error to stop with when no peer can supply the corrupt data. */
 export function unrepairable(damage: Damage, isMember: boolean): KvorumError {
   const why = isMember ? 'the cluster has no other member' : 'this node is not a member of a cluster yet';
   const advice = `${why} that could give the data back: restore the data folder, or replace the node`;

@@ -1,62 +1,63 @@
-// What a member with a damaged log or store must hear before it may take part again. It has forgotten what
-// it promised: votes, and entries it acknowledged. Of the votes: whoever was elected with one has the term
-// of it on its own disk, and so has everyone who helped to elect it; a majority of all members and any half
-// of them have at least one member in common. So no vote that mattered was for a later term than the largest
-// that half of them know, and in that term this node gives none. Of the entries: see
-// server/replica/catch-up.ts. Where the node does not vote, nobody was elected without a majority of others,
-// and half of them are enough to hear: it may be about to replace the one that is missing. Pure: decides, and
-// does nothing. Must never end while somebody it votes with has not answered.
+// Decides when a member with a corrupt log or store may rejoin, and at which term. Pure.
+//
+// Such a member has forgotten its votes and the entries it acknowledged (for the entries, see
+// server/replica/catch-up.ts). If one of its votes elected a leader, a majority has that term on disk, and
+// every majority intersects any half of the voters. So no such vote was for a term above the highest that
+// half of the voters know, and this node casts no vote in that term.
+//
+// A voter must wait for a response from every other voter. A non-voter needs only half of them, since every
+// leader was elected without it and it may be about to replace the missing member.
 
 import type { NodeId } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
 import type { ProvedPeer } from '../peers/own-side.js';
 
-/** What a member has proved of itself. */
+/** What an authenticated member reported. */
 export type HeardMember = Pick<ProvedPeer, 'nodeId' | 'currentTerm'> &
   Partial<Pick<ProvedPeer, 'catchingUp'>>;
 
 export interface RecoveringOptions {
   readonly nodeId: NodeId;
   /**
-   * Who votes, as far as is known now: one list, or the two of a joint configuration. Others may be named
-   * later, and those of before are no voice then.
+   * The voters as currently known: one list, or two in a joint configuration. The result may change, and
+   * former voters then no longer count.
    */
   voters(): readonly (readonly NodeId[])[];
 }
 
-/** `rebuild`: take part again, from this term on. `wait`: more must be heard. */
+/** `rebuild`: rejoin at term `floor`. `wait`: more members must respond. */
 export type RecoveringStep =
   { readonly kind: 'rebuild'; readonly floor: Term } | { readonly kind: 'wait'; readonly missing: NodeId[] };
 
 export class RecoveryRule {
   private readonly options: RecoveringOptions;
-  /** Members that have answered, each with the largest term it named; `undefined`: it has none to name. */
+  /** The highest term reported by each member that has responded; `undefined` if it has lost its term. */
   private readonly terms = new Map<NodeId, Term | undefined>();
-  /** Whose log may lack an entry by which this node votes. */
+  /** Members whose log may lack the entry that makes this node a voter. */
   private readonly catchingUp = new Set<NodeId>();
 
   constructor(options: RecoveringOptions) {
     this.options = options;
   }
 
-  /** Other members that have not answered this process, and must. */
+  /** The members whose response is still required. */
   get missing(): NodeId[] {
     const { nodeId, voters } = this.options;
     const open = voters().filter((all) => all.includes(nodeId) || this.floorOf(all) === undefined);
     return [...new Set(open.flat())].filter((id) => id !== nodeId && !this.terms.has(id));
   }
 
-  /** Members that answered, but whose disk was damaged too: they know no term. */
+  /** Members that responded without a term, because their disk is corrupt too. */
   get damaged(): NodeId[] {
     return [...this.terms].filter(([, term]) => term === undefined).map(([nodeId]) => nodeId);
   }
 
-  /** What a member of the cluster has proved to this process. */
+  /** Records what an authenticated member reported. */
   heard({ nodeId, currentTerm, catchingUp = false }: HeardMember): RecoveringStep {
     if (nodeId === this.options.nodeId) return this.step();
     if (catchingUp) this.catchingUp.add(nodeId);
     else this.catchingUp.delete(nodeId);
-    // What it knew once stays true: a term it names later, or has lost meanwhile, takes nothing away.
+    // Keep the maximum: a reported term remains valid evidence even if the member loses it later.
     const known = this.terms.get(nodeId);
     this.terms.set(nodeId, currentTerm === undefined ? known : Math.max(currentTerm, known ?? 0));
     return this.step();
@@ -71,8 +72,8 @@ export class RecoveryRule {
   }
 
   /**
-   * The largest term that half of them know; `undefined`: fewer have named their terms. Half is enough, as
-   * every majority has a member among them; more would let two voters wait for a majority without one.
+   * The highest reported term, or `undefined` until half of the voters have reported one. Half is enough
+   * because it intersects every majority. Requiring more would block the repair in a cluster of two voters.
    */
   private floorOf(voters: readonly NodeId[]): Term | undefined {
     const votes = voters.includes(this.options.nodeId);

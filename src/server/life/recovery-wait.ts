@@ -1,6 +1,6 @@
-// The wait between finding damage and repairing it: says what is damaged, what happens now and whom it waits
-// for, and begins the repair when enough was heard. Decides nothing (recovering.ts does) and repairs nothing
-// (rebuild.ts does). What a log does at each start is another recovery (storage/wal/recovery.ts).
+// Runs the wait between detecting corruption and repairing it: logs what is corrupt and which members are
+// awaited, then starts the repair. The rule is in recovering.ts and the repair in rebuild.ts. WAL recovery at
+// startup is unrelated (storage/wal/recovery.ts).
 
 import type { NodeId, Report, Timers } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
@@ -13,13 +13,13 @@ export interface RecoveryWaitOptions {
   readonly nodeId: NodeId;
   readonly view: Pick<ClusterView, 'voters'>;
   readonly damage: Damage;
-  /** The store is intact: only what is not in it comes from the others. */
+  /** The store is intact, so only newer entries are needed from peers. */
   readonly hasStore: boolean;
   readonly report: Report<NodeEvent>;
   readonly timers: Timers;
-  /** Members greet this node anew: they may know of others by now, or have removed who is missing. */
+  /** Repeats the handshakes, because peers may have added members or removed a missing one since. */
   askAgain(): void;
-  /** Called once: everyone was heard. */
+  /** Called once, when all required members have responded. */
   rebuild(floor: Term): void;
 }
 
@@ -39,7 +39,7 @@ export class RecoveryWait {
     this.reportWaiting();
   }
 
-  /** Another member has proved itself to this process, or has named other members. */
+  /** Called when another member has authenticated or has reported a different membership. */
   heard(peer: HeardMember): void {
     if (this.isOver) return;
     const step = this.recovering.heard(peer);

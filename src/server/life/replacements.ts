@@ -1,13 +1,13 @@
-// Counts what replaces the store and the log, or removes what they replaced: an install may begin while the
-// rest of a repair is still there. A node stops only when nothing of that is under way, and begins nothing of
-// it once it stops.
+// Counts the storage replacements in progress, including the removal of the old files. They can overlap: a
+// snapshot install may begin while a repair is still cleaning up. Shutdown waits for all of them and allows
+// no new one.
 
 export class Replacements {
   private count = 0;
   private isOver = false;
   private whenOver: (() => void) | undefined;
 
-  /** The node is on its way out: nothing new may begin. */
+  /** The node is stopping, so no replacement may begin. */
   get isEnding(): boolean {
     return this.isOver;
   }
@@ -16,14 +16,14 @@ export class Replacements {
     this.count++;
   }
 
-  /** One is over; `then` runs before a node that waited for it goes on to stop. */
+  /** Ends one replacement. `then` runs before a waiting shutdown continues. */
   end(then: () => void): void {
     this.count--;
     then();
     if (this.count === 0) this.whenOver?.();
   }
 
-  /** Calls `done` when nothing is being replaced; from then on nothing will be. */
+  /** Blocks new replacements and calls `done` once none is in progress. */
   settle(done: () => void): void {
     this.isOver = true;
     if (this.count > 0) this.whenOver = done;

@@ -1,9 +1,8 @@
-// What a node is in its cluster, and what it has there: what exists in one standing only cannot be read in
-// another. Only `life.ts` makes standings and puts one in the place of another.
+// The node's lifecycle states as a union, so that the fields of one state cannot be read in another. Only
+// `life.ts` creates states and moves between them.
 //
-//   opening ──► forming ──────────────► running ◄── install: a snapshot replaces store and log
-//      │                                  ▲
-//      └──────► recovering ── rebuild ────┘
+// `opening` leads to `forming`, `recovering` or `running`. `forming` leads to `running` after bootstrap, and
+// `recovering` after a repair. A snapshot install replaces one `running` state with another.
 
 import { assertNever } from '../../base/assert.js';
 import type { Current } from '../../storage/folder/current.js';
@@ -20,10 +19,10 @@ import type { RecoveryWait } from './recovery-wait.js';
 
 export type Standing = Opening | Forming | Recovering | Running;
 
-/** The disk is being read: the node does not know yet who it is, and talks to nobody. */
+/** The data directory is being read. The node has no identity yet and accepts no peers. */
 export interface Opening {
   readonly kind: 'opening';
-  /** What a new folder uses, until the folder has said what is in use. */
+  /** The defaults of a new directory, until `current.json` has been read. */
   readonly current: Current;
 }
 
@@ -36,18 +35,18 @@ export interface Forming {
   readonly firstStart: FirstStart;
 }
 
-/** The disk was damaged, and the others have not all been heard. */
+/** The log or store is corrupt, and the node is waiting for its peers to respond. */
 export interface Recovering {
   readonly kind: 'recovering';
   readonly own: OwnIdentity;
   readonly formation: Formation;
   readonly current: Current;
-  /** Absent when it is the store that is damaged. */
+  /** `undefined` if the store is corrupt. */
   readonly opened: OpenedStore | undefined;
   readonly wait: RecoveryWait;
 }
 
-/** Takes part, with one store and one log; another `Running` follows when those are replaced. */
+/** A replica runs on one store and one log. Replacing them creates a new `Running`. */
 export interface Running {
   readonly kind: 'running';
   readonly own: OwnIdentity;
@@ -57,25 +56,25 @@ export interface Running {
   readonly opened: OpenedStore;
   readonly wal: Wal;
   readonly replica: Replica;
-  /** Made with the first replica of the process; outlives it. */
+  /** Created with the first replica of the process and shared by later ones. */
   readonly installer: Installer;
-  /** A snapshot that has arrived is about to take the place of the log: what the log says now is void. */
+  /** A received snapshot is about to replace the log, so the log's contents are obsolete. */
   isInstalling: boolean;
-  /** By replicas of this process that were replaced. */
+  /** Snapshot bytes sent by earlier replicas of this process. */
   readonly sentBefore: Pick<SnapshotFigures, 'bytesSent'>;
 }
 
-/** The store that is open; `undefined` while it is being opened, or is damaged. */
+/** The open store; `undefined` while it is being opened or is corrupt. */
 export function storeOf(standing: Standing): OpenedStore | undefined {
   return standing.kind === 'opening' ? undefined : standing.opened;
 }
 
-/** The format level of this node's state, as far as it can be told. */
+/** The format level of this node's state, as far as it is known. */
 export function formatLevelOf({ formation, opened }: Pick<Recovering, 'formation' | 'opened'>): number {
   return levelOfState(formation, opened?.stateMachine);
 }
 
-/** The cluster that the node is part of, as long as it is not empty. */
+/** The bootstrap configuration of the node's cluster; `undefined` if it belongs to none yet. */
 export function formationOf(standing: Standing): Formation | undefined {
   switch (standing.kind) {
     case 'opening':

@@ -1,5 +1,4 @@
-// One node's own view of itself, for `kvorum status` and the tests: answered at once, without a quorum. Made
-// from its standing alone, and here alone.
+// Builds a node's local status from its lifecycle state, for `kvorum status` and tests. It needs no quorum.
 
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -9,7 +8,7 @@ import { fieldLimits } from '../../wire/limits.js';
 import { ownVersions } from '../../wire/versions.js';
 import { formatLevelOf, formationOf, storeOf, type Standing } from './standing.js';
 
-/** Stands for the state of a node that has none yet. */
+/** The state hash of a node that has no state yet. */
 const noHash = '0'.repeat(fieldLimits.hashDigits);
 
 /** What does not change while a process runs. */
@@ -18,7 +17,7 @@ export interface ProcessFacts {
   readonly software: Software;
   readonly version: string;
   readonly pid: number;
-  /** What is wrong around the node, such as its certificate, in words; empty when nothing is. */
+  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly trouble: () => string;
 }
 

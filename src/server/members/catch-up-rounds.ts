@@ -1,7 +1,7 @@
-// Decides when a newcomer may vote, in rounds (dissertation §4.2.1). A round ends when the newcomer has applied
-// what the leader had applied at its start; a round shorter than an election timeout means that it has caught
-// up. Rounds count applied entries, not received ones: a voter may lead, and a leader responds to no write
-// until it has applied its log. Pure.
+// Decides when a joining learner may be promoted, in rounds (dissertation §4.2.1). A round ends when the
+// learner has applied what the leader had applied at its start; a round shorter than an election timeout
+// means that it has caught up. Rounds count applied entries, not received ones: a voter may lead, and a
+// leader responds to no write until it has applied its log. Pure.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
@@ -24,7 +24,7 @@ export class CatchUpRounds {
   note(nodeId: NodeId, appliedIndex: LogIndex, leaderIndex: LogIndex, nowMs: Millis): void {
     const round = this.rounds.get(nodeId);
     if (round !== undefined && appliedIndex < round.throughIndex) {
-      // What was quick once may be slow now.
+      // A node that was ready stops being ready when a round takes too long.
       if (nowMs - round.sinceMs > this.roundMsMax) this.ready.delete(nodeId);
       return;
     }
@@ -36,7 +36,7 @@ export class CatchUpRounds {
     return this.ready.has(nodeId);
   }
 
-  /** Only these wait for a vote now: forgets all others. */
+  /** Forgets all nodes except `nodeIds`. */
   keep(nodeIds: readonly NodeId[]): void {
     for (const nodeId of this.rounds.keys()) {
       if (nodeIds.includes(nodeId)) continue;

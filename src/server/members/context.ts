@@ -1,5 +1,4 @@
-// What the parts of changing the members share: what they are made with, and what each must know of the
-// leader before it begins a change.
+// The context shared by the membership services, and the leader checks that precede a change.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { Membership } from '../cluster/formation-record.js';
@@ -16,28 +15,29 @@ export interface MemberChangesContext extends Pick<
     'formatLevelMaxOf' | 'isCatchingUp' | 'isUp' | 'sendStateHash'
   >;
   readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex' | 'formatLevel' | 'stateHashAt'>;
-  /** What the folder of this node says of the cluster. */
+  /** The membership recorded in this node's data directory. */
   membership(): Membership;
 }
 
-/** Who is not heard from for so long is not there. */
+/** A member that is silent for longer than this counts as down. */
 export function silentMsMax({ config }: Pick<MemberChangesContext, 'config'>): Millis {
   return config.raft.electionTimeoutMsMax;
 }
 
-/** Whether this node leads, and will go on doing so. */
+/** Whether this node is the leader and is not transferring leadership. */
 export function isLeading({ raft }: Pick<MemberChangesContext, 'raft'>): boolean {
   return raft.role === 'leader' && !raft.isTransferring;
 }
 
-/** All of the last change is applied here. */
+/** Whether the last membership change is complete and applied locally. */
 export function isSettled({ raft }: Pick<MemberChangesContext, 'raft'>): boolean {
   return raft.configuration.outgoingVoters === undefined && raft.configurationIndex <= raft.appliedIndex;
 }
 
 /**
- * Tells of whom the leader has heard lately, itself included. A new leader begins as if it had just heard
- * from everybody: so this is a reason to refuse a change, and never enough to make one.
+ * Returns a test for whether the leader has recently heard from a member; it always passes for the leader
+ * itself. A new leader starts as if it had just heard from all members, so the test can reject a change but
+ * is not enough to allow one.
  */
 export function heardLately(context: MemberChangesContext): (nodeId: NodeId) => boolean {
   const { env, nodeId, raft } = context;

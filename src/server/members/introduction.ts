@@ -1,7 +1,7 @@
-// What a node that joins and the leader say to each other, over a connection that may be in the open: both
-// prove that they know the token, and what makes the node a member, the secret of the cluster, travels under
-// a key that only the two of them can make. Who listens, or has the token later, learns nothing of it: X25519
-// for the key, HMAC-SHA256 for the proofs, AES-256-GCM for the rest.
+// The join handshake between a new node and the leader, which is safe on an unencrypted connection. Both
+// sides prove that they know the token, and the cluster secret is encrypted with a key that only they can
+// derive. An eavesdropper learns nothing, even with later access to the token. Uses X25519 for key agreement,
+// HMAC-SHA256 for the proofs and AES-256-GCM for encryption.
 
 import {
   createCipheriv,
@@ -30,11 +30,11 @@ import type { JoinToken } from './token.js';
 const keyBytes = 32;
 const nonceBytes = 12;
 const tagBytes = 16;
-/** What stands before the 32 bytes of an X25519 key in DER (RFC 8410). */
+/** The DER prefix of a 32-byte X25519 key (RFC 8410). */
 const privateStart = Buffer.from('302e020100300506032b656e04220420', 'hex');
 const publicStart = Buffer.from('302a300506032b656e032100', 'hex');
 
-/** What the joining node says of itself. */
+/** The fields of a join request that describe the joining node. */
 export type Newcomer = Omit<
   JoinRequest,
   'kind' | 'requestId' | 'timeoutMs' | 'tokenId' | 'expiresMs' | 'publicKey' | 'proof'
@@ -42,7 +42,7 @@ export type Newcomer = Omit<
 
 type SaidByNewcomer = Omit<JoinRequest, 'kind' | 'requestId' | 'timeoutMs'>;
 
-/** The node's side: what it asks, and what it makes of the answer. */
+/** The joining node's side: builds the request and decrypts the response. */
 export class Introduction {
   readonly request: SaidByNewcomer;
   private readonly token: JoinToken;
@@ -56,7 +56,7 @@ export class Introduction {
     this.request = { ...said, proof: proofOf(token.key, said) };
   }
 
-  /** Throws `IDENTITY` when who answers does not know the token's secret. */
+  /** Throws `IDENTITY` if the responder does not know the token's key. */
   open({ publicKey, sealed }: Pick<JoinAnswer, 'publicKey' | 'sealed'>): Membership {
     const key = sharedKey(this.own, publicKey, this.token.key);
     const nonce = sealed.subarray(0, nonceBytes);
@@ -74,15 +74,15 @@ export class Introduction {
   }
 }
 
-/** Whether the request comes from who has the token. `key`: of the token, as only members can make it. */
+/** Whether the sender holds the token. `key` is the token's key, derived from the cluster secret. */
 export function isProved(request: SaidByNewcomer, key: Uint8Array): boolean {
   const { proof, ...said } = request;
   return timingSafeEqual(proof, proofOf(key, said));
 }
 
 /**
- * How the leader answers once the node is a member, with all that makes it one. Throws `IDENTITY` for a key
- * that nothing can be kept secret with, which must let nobody in.
+ * Returns a function that encrypts the membership for the joining node. The key is derived first, so that an
+ * unusable public key throws `IDENTITY` before the node is added.
  */
 export function sealFor(
   { publicKey }: Pick<JoinRequest, 'publicKey'>,

@@ -1,4 +1,4 @@
-// Compares what a node asks for when it joins again with what it joined as: a retry cannot change that.
+// Checks that a repeated join request has the same options as the original, which a retry cannot change.
 
 import type { ClusterMember } from '../../wire/commands/members.js';
 import { isInstanceOf } from '../../wire/node-id.js';
@@ -12,7 +12,7 @@ export function joinedOtherwise(
   { nodeId, role, replaces }: Joined,
   asked: { readonly isLearner: boolean; readonly replaces: string | undefined },
 ): string | undefined {
-  // A voter has been promoted since, whatever it asked for.
+  // A voter has been promoted since, so its original options no longer matter.
   if (role !== 'newcomer' && role !== 'learner') return undefined;
   const isSamePlace =
     replaces === undefined || asked.replaces === undefined

@@ -1,6 +1,6 @@
-// Leadership handed to another member because somebody asked for it: answered once it is known who leads.
-// Writes stop during a transfer and until the new leader has applied its log, so the transfer starts only
-// after the target has shown that it keeps up.
+// Serves leadership transfer requests, responding once the new leader is known. Writes stop during a transfer
+// and until the new leader has applied its log, so the transfer starts only after the target has shown that
+// it keeps up.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -30,14 +30,14 @@ interface Preparing extends Transfer {
 export class LeadershipTransfers {
   private readonly context: MemberChangesContext;
   private readonly preparing = new Set<Preparing>();
-  /** Few: a leader that hands over takes no more requests. */
+  /** Stays short, because a leader accepts no new requests during a transfer. */
   private readonly waiting: Transfer[] = [];
 
   constructor(context: MemberChangesContext) {
     this.context = context;
   }
 
-  /** Throws `INVALID_ARGUMENT` for who cannot lead, `CONFLICT` for who cannot now. */
+  /** Throws `INVALID_ARGUMENT` if the target is not a voter, and `CONFLICT` if it is being repaired. */
   begin(caller: Caller, { requestId, nodeId, timeoutMs }: ChangeMemberRequest): void {
     const { raft, env, config, peers } = this.context;
     if (nodeId === this.context.nodeId) {
@@ -82,7 +82,7 @@ export class LeadershipTransfers {
     }
   }
 
-  /** Time has passed. */
+  /** Called periodically. */
   check(): void {
     for (const transfer of this.preparing) this.checkPreparing(transfer);
     const { leaderId, isTransferring } = this.context.raft;

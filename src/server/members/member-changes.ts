@@ -1,7 +1,7 @@
-// The leader's part in changing the members: takes requests and says why not, proposes one change at a time,
-// and answers when all of a change is applied here. Those that nobody asks for are in newcomers.ts, what each
-// makes of the members in next-members.ts, how it comes to its end in raft/membership-change.ts. Must never
-// give away what makes a node a member before its entry is committed.
+// The leader's side of membership changes: validates requests, proposes one change at a time, and responds
+// once the whole change is applied locally. The cluster secret is never sent to a joining node before its
+// entry is committed. See newcomers.ts for automatic changes, next-members.ts for the resulting
+// configuration, and raft/membership-change.ts for joint consensus.
 
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -21,14 +21,14 @@ import { Newcomers, type ExpectedNode } from './newcomers.js';
 import { displacedVoters, memberWith, nextMembers, type MemberChange } from './next-members.js';
 import { tokenKey } from './token.js';
 
-/** Requests about members that wait for their answer. */
+/** The limit on membership requests waiting for a response. */
 const pendingMax = 16;
-/** Majorities must have answered one of so many heartbeats before a change. */
+/** Before a change, each majority must have responded within this many heartbeat intervals. */
 const answeredHeartbeats = 3;
 
 export type MemberRequest = MembersRequest | ChangeMemberRequest | JoinRequest;
 
-/** Who asked for a change, and what he hears once it is made. */
+/** The caller of a change, and the response to send once it is complete. */
 interface Asked {
   readonly caller: Caller;
   readonly requestId: number;
@@ -36,7 +36,7 @@ interface Asked {
 }
 
 interface Pending extends Asked {
-  /** Of the entry, which need not be the last one of the change. */
+  /** The index of the proposed entry, which may not be the last one of the change. */
   readonly index: LogIndex;
 }
 
@@ -84,7 +84,7 @@ export class MemberChanges {
     }
   }
 
-  /** Entries were applied. Called often: cheap when nobody waits for a change. */
+  /** Called after entries are applied, so it must be cheap when no request is pending. */
   applied(): void {
     if (this.pending.length > 0) this.check();
   }
@@ -92,13 +92,13 @@ export class MemberChanges {
   /** The peer has applied the log through `index` (applied-probe.ts). */
   peerApplied(peer: NodeId, index: LogIndex): void {
     const { raft, loop, peers } = this.context;
-    // A member that is being repaired cannot lead, however far it is.
+    // A member that is being repaired cannot lead, whatever its applied index.
     if (raft.role !== 'leader' || peers.isCatchingUp(peer)) return;
     loop.step({ kind: 'peerApplied', peer, index });
     this.transfers.peerApplied(peer, index);
   }
 
-  /** Time has passed. */
+  /** Called periodically. */
   check(): void {
     const { raft, view, nodeId, fail } = this.context;
     if (this.pending.length > 0 && isSettled(this.context)) {
@@ -108,11 +108,14 @@ export class MemberChanges {
     }
     this.transfers.check();
     this.newcomers.check();
-    // A removed leader has handed over first.
+    // A removed leader transfers leadership before it stops.
     if (view.isRemoved(nodeId) && raft.role !== 'leader') fail(removedError(nodeId));
   }
 
-  /** What was proposed may still be committed: the next leader tells who asks again. */
+  /**
+   * Fails the pending requests. Their entries may still be committed, which a retry at the next leader
+   * reveals.
+   */
   leadershipEnded(): void {
     const message = 'this node stopped leading before the change was decided; the next leader knows';
     for (const { caller, requestId } of this.pending.splice(0)) {
@@ -175,9 +178,9 @@ export class MemberChanges {
     this.make(change, { caller, requestId, answer });
   }
 
-  /** Throws when it cannot be; answers at once when it is so already. */
+  /** Proposes the change, or throws if it is not allowed. Responds immediately if it is already in effect. */
   private make(change: MemberChange, asked: Asked): void {
-    // First: what is refused must not be made all the same.
+    // Checked before proposing, so that a rejected change never takes effect.
     if (this.pending.length >= pendingMax) {
       const fact = `${pendingMax} changes of the members wait already`;
       throw new KvorumError('OVERLOADED', `${fact}: try again later`);
@@ -187,7 +190,7 @@ export class MemberChanges {
     this.check();
   }
 
-  /** The index of the entry; `undefined`: nothing has to change. */
+  /** Returns the index of the entry, or `undefined` if nothing has to change. */
   private propose(change: MemberChange): LogIndex | undefined {
     const { loop, view, env, peers } = this.context;
     const underWay = 'another change of the members is under way: it is tried again';
@@ -213,10 +216,10 @@ export class MemberChanges {
   }
 
   /**
-   * Who has just died is missed only after a while, and a change that needs it could never be committed, nor
-   * could anything after it: so majorities must have answered this leader a moment ago. Where the voters
-   * change, they must be majorities that can vote as well (next-members.ts), and not other ones. A
-   * response from before a member's address changed proves nothing: it must be connected where it is now.
+   * Requires very recent responses from each majority. A member that has just died is detected only later,
+   * and a change that depends on it would block itself and every later entry. If the voters change, only
+   * members that can vote count (next-members.ts). A response from before an address change does not count:
+   * the member must be connected at its current address.
    */
   private checkAnswers(next: ClusterMembers, displaced: readonly NodeId[]): void {
     const { raft, nodeId, env, config, peers, view } = this.context;
@@ -240,7 +243,7 @@ export class MemberChanges {
     }
   }
 
-  /** Software that knows of no changes would go on with the members of before. */
+  /** Software without support for membership changes would keep using the old configuration. */
   private checkSoftware(): void {
     const { view, peers } = this.context;
     const isOld = (peer: string): boolean => (peers.formatLevelMaxOf(peer) ?? Infinity) < memberChangesLevel;
@@ -257,7 +260,7 @@ export class MemberChanges {
     throw new KvorumError('NOT_LEADER', `node ${nodeId} does not lead; ${who}`);
   }
 
-  /** What makes the node of this folder a member. */
+  /** The membership to send to the node with this instance id. */
   private membershipOf(instanceId: string): Membership {
     const { view, raft } = this.context;
     const { formation, secret } = this.context.membership();

@@ -1,4 +1,5 @@
-// The members as the leader sees them, for people: who is behind or silent, and what a newcomer waits for.
+// Builds the leader's member list for operators: roles, lag, silent members, and what each joining node waits
+// for.
 
 import type { MemberFacts } from '../../wire/clients/answers.js';
 import type { PeerProgress } from '../../raft/raft.js';

@@ -1,6 +1,6 @@
-// Changes that the leader makes without being asked: it takes in the empty nodes of a restored cluster, and
-// lets newcomers vote once they have caught up. What stands in the way of one shows in the list of the
-// members (member-list.ts), and it is tried again.
+// The leader's automatic membership changes: adds the empty nodes of a restored cluster, and promotes joining
+// learners once they have caught up. A blocked change is retried, and the member list shows the reason
+// (member-list.ts).
 
 import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -14,29 +14,29 @@ import { memberWith, type MemberChange } from './next-members.js';
 /** An empty node of a restored cluster, which needs no token. */
 export type ExpectedNode = Pick<Extract<MemberChange, { kind: 'join' }>, 'name' | 'instanceId' | 'address'>;
 
-/** An empty node greets again every few seconds; one that does not has gone, or is part of a cluster. */
+/** An empty node repeats its handshake every few seconds. One that stops is down or has joined a cluster. */
 const expectedMs: Millis = 15_000;
 
 export class Newcomers {
   private readonly context: MemberChangesContext;
   private readonly propose: (change: MemberChange) => void;
   private readonly rounds: CatchUpRounds;
-  /** By name: at most those that the folder of this node names. */
+  /** By name. Bounded by the admitted nodes listed in `cluster.json`. */
   private readonly expected = new Map<string, ExpectedNode & { readonly heardMs: Millis }>();
 
-  /** `propose`: throws a `KvorumError` when the change cannot be now. */
+  /** `propose` throws a `KvorumError` if the change is not possible now. */
   constructor(context: MemberChangesContext, propose: (change: MemberChange) => void) {
     this.context = context;
     this.propose = propose;
     this.rounds = new CatchUpRounds(context.config.raft.electionTimeoutMsMin);
   }
 
-  /** It is taken in when no other change is under way, if this node leads then. */
+  /** Queues the node. It is added once no other change is in progress, if this node is then the leader. */
   expect(node: ExpectedNode): void {
     this.expected.set(node.name, { ...node, heardMs: this.context.env.clock.nowMs() });
   }
 
-  /** Time has passed. */
+  /** Called periodically. */
   check(): void {
     if (!isLeading(this.context)) return;
     this.admitExpected();
@@ -47,14 +47,14 @@ export class Newcomers {
     this.rounds.keep([]);
   }
 
-  /** Whether a node that does not vote yet could do so without holding up anybody. */
+  /** Whether a non-voter could be promoted without delaying commits. */
   hasCaughtUp(nodeId: NodeId): boolean {
     return this.rounds.isReady(nodeId);
   }
 
   /**
-   * Its vote may be needed from the next entry on: who could not give it would hold up everybody. Throws
-   * `CONFLICT`, or `OVERLOADED` while its first answer may be on its way.
+   * Throws unless the node has caught up. It may be needed for a majority from the next entry on, and would
+   * block all writes if it lagged. The error is `CONFLICT`, or `OVERLOADED` if a retry may soon succeed.
    */
   checkCaughtUp(nodeId: NodeId): void {
     const { raft, view } = this.context;
@@ -88,7 +88,7 @@ export class Newcomers {
     this.expected.delete(next.name);
     const { heardMs, ...node } = next;
     const { env, view } = this.context;
-    // What it was when it greeted says nothing of a member, which may have moved since.
+    // An old handshake must not overwrite the address of a member, which may have moved since.
     const isMember = memberWith(view.current, node.instanceId) !== undefined;
     if (isMember || env.clock.nowMs() - heardMs > expectedMs) return;
     this.tryTo({ kind: 'join', ...node, isLearner: false, replaces: undefined, token: undefined });
@@ -121,16 +121,16 @@ export class Newcomers {
 }
 
 /**
- * Who of those that are ready votes next. The number of those who vote stays odd: a newcomer replaces
- * somebody, or waits for a second one.
+ * Chooses the ready nodes to promote. The number of voters stays odd: a node either replaces a voter or waits
+ * for a second node.
  */
 function nextVoters(ready: readonly ClusterMember[], voters: readonly NodeId[]): NodeId[] {
-  // Each place is taken once: who comes later for the same one is one more.
+  // Each voter is replaced once. A further node that names the same voter counts as an addition.
   const places = new Set<NodeId | undefined>(voters);
   const heirs = ready.filter(({ replaces }) => places.delete(replaces));
   const additions = ready.filter((member) => !heirs.includes(member));
   const wanted = voters.length % 2 === 1 ? 2 * Math.floor(additions.length / 2) : 1;
-  // Who would be one too many must not keep the others waiting.
+  // Stay within `membersMax`, so that a surplus node does not block the promotion of the others.
   const room = 2 * Math.floor((membersMax - voters.length + 1) / 2);
   return [...heirs, ...additions.slice(0, Math.min(wanted, room))].map(({ nodeId }) => nodeId);
 }

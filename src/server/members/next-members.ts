@@ -1,6 +1,6 @@
-// What a change makes of the members: one list in, the next one out, or the reason why not. Pure; whether the
-// cluster could go on with it is judged here as well, by whom the leader hears from. Every change of who
-// votes goes over a joint configuration (wire/commands/members.ts), which its leader ends by itself.
+// Computes the membership that results from a change, or throws if the change is invalid or would leave no
+// reachable majority. Pure. Every change of voters goes through a joint configuration
+// (wire/commands/members.ts), which the leader leaves automatically.
 
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -17,26 +17,26 @@ import { addressFault } from '../config/address.js';
 import { membersMax } from '../config/members.js';
 import { joinedOtherwise } from './join-terms.js';
 
-/** Newcomers and learners together: whoever adds more has made a mistake. */
+/** The limit on non-voters, both joining and permanent. More than this indicates an operator error. */
 export const learnersMax = 9;
-/** How long a used token is remembered after its time: the clocks of two leaders may be so far apart. */
+/** How long a used token is remembered after it expires, to allow for clock skew between leaders. */
 const clocksApartMs = 24 * 3_600_000;
 
 export type MemberChange =
   | {
       readonly kind: 'join';
-      /** What it is called; its id is another one if somebody had that name before. */
+      /** The node's name. Its id differs if the name was used before. */
       readonly name: string;
       readonly instanceId: string;
       readonly address: string;
-      /** It stays without a vote. */
+      /** Join as a permanent non-voter. */
       readonly isLearner: boolean;
-      /** Who leaves when it begins to vote. */
+      /** The member to remove when this node is promoted. */
       readonly replaces: NodeId | undefined;
-      /** Absent for who needs none. */
+      /** `undefined` for a node that needs no token. */
       readonly token: Pick<UsedToken, 'tokenId' | 'expiresMs'> | undefined;
     }
-  /** Each of them votes from now on, and whom they replace does not. */
+  /** Promotes these nodes and removes the members they replace. */
   | { readonly kind: 'promote'; readonly nodeIds: readonly NodeId[] }
   | { readonly kind: 'replace'; readonly nodeId: NodeId; readonly by: NodeId }
   | { readonly kind: 'remove'; readonly nodeId: NodeId }
@@ -47,17 +47,17 @@ type Join = Extract<MemberChange, { kind: 'join' }>;
 /** What the leader knows of the members. */
 export interface Surroundings {
   readonly wallMs: number;
-  /** Whether the leader has heard from it lately, itself included. */
+  /** Whether the leader has heard from the member recently. Always true for the leader itself. */
   isHeard(nodeId: NodeId): boolean;
-  /** Whether it has no vote until it has got back what its damaged disk had lost. */
+  /** Whether the member is catching up after a repair and cannot vote yet. */
   isCatchingUp(nodeId: NodeId): boolean;
   /** Where the leader dials it: a cluster file may override the address in the entry. */
   addressOf(nodeId: NodeId): string | undefined;
 }
 
 /**
- * The members after a change; `undefined` when it is so already. Throws `INVALID_ARGUMENT` for what cannot be
- * meant, `CONFLICT` for a place that is taken and when the cluster could not go on with it.
+ * Returns the membership after a change, or `undefined` if it is already in effect. Throws `INVALID_ARGUMENT`
+ * for an invalid change, and `CONFLICT` if a name or address is taken or no majority would be left.
  */
 export function nextMembers(
   now: ClusterMembers,
@@ -82,15 +82,15 @@ export function nextMembers(
   }
 }
 
-/** The member that a node is, by its folder. */
+/** Finds a member by the instance id of its data directory. */
 export function memberWith({ members }: ClusterMembers, instanceId: string): ClusterMember | undefined {
   return members.find((member) => member.instanceId === instanceId);
 }
 
 /**
- * The voters that stop being dialed where they are once `next` is in effect: those that get another address,
- * and those whose address goes to their replacement. Nothing shows that anything answers at a new address,
- * so a change must not depend on them.
+ * The voters that stop being dialed at their current address once `next` is in effect: those that get another
+ * address, and those whose address goes to their replacement. A new address is unverified, so a change must
+ * not depend on them.
  */
 export function displacedVoters(
   now: ClusterMembers,
@@ -122,7 +122,7 @@ function join(now: ClusterMembers, change: Join, around: Surroundings): ClusterM
     const fact = `${usedTokens.length} tokens were used in a short time, which is all that are remembered`;
     throw new KvorumError('OVERLOADED', `${fact}: let the next node join tomorrow`);
   }
-  // The answer was lost, or the node was stopped before it had it.
+  // A retry: the response was lost, or the node stopped before receiving it.
   if (again !== undefined) {
     checkSameWish(again, change);
     const next = move(now, again.nodeId, address, around);
@@ -160,7 +160,10 @@ function replacedBy(now: ClusterMembers, name: string): NodeId {
   return (meant ?? memberOf(now, name)).nodeId;
 }
 
-/** Throws when a node that waits as a member asks for another part than it has: it would not get it. */
+/**
+ * Throws if a repeated join request asks for a different role or replacement, which would otherwise be
+ * ignored.
+ */
 function checkSameWish(member: ClusterMember, change: Join): void {
   const fact = joinedOtherwise(member, change);
   if (fact === undefined) return;
@@ -169,7 +172,7 @@ function checkSameWish(member: ClusterMember, change: Join): void {
   throw new KvorumError('CONFLICT', `${fact}: ${advice}`);
 }
 
-/** Throws unless the cluster has a place for one node more, under this name and at this address. */
+/** Throws if the name or address is taken, or the cluster has too many non-voters. */
 function checkPlace(members: readonly ClusterMember[], { name, address, replaces }: Join): void {
   const neighbour = members.find((member) => member.address === address && member.nodeId !== replaces);
   if (neighbour !== undefined) {
@@ -189,12 +192,12 @@ function checkPlace(members: readonly ClusterMember[], { name, address, replaces
 }
 
 /**
- * Its name, unless somebody had it: then with the first digits of its folder behind it, so that no vote and
- * no acknowledgement of the one counts for the other.
+ * The member id: the name, with a prefix of the instance id appended if the name was used before. This keeps
+ * the votes and acknowledgements of the two nodes apart.
  */
 function idFor(name: string, instanceId: string, { members, removed }: ClusterMembers): NodeId {
   const isFree = !members.some((member) => member.nodeId === name) && !removed.includes(name);
-  // Of who was removed before those that are remembered, nothing is known.
+  // Once the list of removed members is full, older ids have been forgotten and any name may have been used.
   if (isFree && removed.length < fieldLimits.removedMembersMax) return name;
   const nodeId = idAfterOther(name, instanceId);
   if (!removed.includes(nodeId)) return nodeId;
@@ -212,7 +215,7 @@ function promote(
   const joining = nodeIds.map((nodeId) => memberOf(now, nodeId)).filter(({ role }) => role !== 'voter');
   if (joining.length === 0) return undefined;
   const places = joining.map(({ replaces }) => replaces);
-  // Another one may have taken the same place before.
+  // Another node may already have replaced the same member.
   const leaving = new Set(
     now.members.map(({ nodeId }) => nodeId).filter((nodeId) => places.includes(nodeId)),
   );
@@ -220,7 +223,7 @@ function promote(
   for (const member of now.members) {
     if (joining.includes(member)) members.push({ ...member, role: 'joining', replaces: undefined });
     else if (!leaving.has(member.nodeId)) members.push(member);
-    // Who does not vote is simply gone.
+    // A replaced non-voter is dropped immediately; only a voter passes through `leaving`.
     else if (member.role === 'voter') members.push({ ...member, role: 'leaving' });
   }
   const gone = [...leaving].filter((nodeId) => members.every((member) => member.nodeId !== nodeId));
@@ -274,7 +277,7 @@ function move(
   checkAddress(address);
   const member = memberOf(now, nodeId);
   if (member.address === address && member.isMoved) return undefined;
-  // A newcomer may take the address of the member that it replaces, as it may when it joins.
+  // A joining node may move to the address of the member that it replaces, as it may when it joins.
   const neighbour = now.members.find(
     (other) => other.address === address && other !== member && other.nodeId !== member.replaces,
   );
@@ -311,8 +314,8 @@ function withReachableMajority(
 }
 
 /**
- * Throws unless both majorities could be reached now: a change that nobody can commit would hold up
- * everything after it.
+ * Throws unless both majorities are reachable now. A change that cannot be committed would block every later
+ * entry.
  */
 function withMajorities(next: ClusterMembers, { isHeard, isCatchingUp }: Surroundings): ClusterMembers {
   const after = next.members.filter(({ role }) => role === 'voter' || role === 'joining');
@@ -337,7 +340,7 @@ function withMajorities(next: ClusterMembers, { isHeard, isCatchingUp }: Surroun
   return next;
 }
 
-/** What is in the entry is dialed by all others, and what the node itself is started with. */
+/** Peers dial the address in the entry and the node restarts with it, so it must be valid. */
 function checkAddress(address: string): void {
   const fault = addressFault(address);
   if (fault !== undefined) throw new KvorumError('INVALID_ARGUMENT', `the address "${address}" ${fault}`);

@@ -1,6 +1,6 @@
-// Tokens that let a node join: a number, a time and a proof that whoever made it knows the secret of the
-// cluster. Nothing is stored when one is made. That it was used stands in the entry that the node joined with
-// (wire/commands/members.ts), for as long as it would be taken.
+// Creates and parses join tokens. A token holds an id, an expiry time and a key derived from the cluster
+// secret, so creating one stores nothing. Its use is recorded in the configuration (wire/commands/members.ts)
+// for as long as it could be accepted.
 
 import { packValue } from '../../wire/codec.js';
 import { KvorumError } from '../../base/errors.js';
@@ -11,19 +11,19 @@ import type { ClusterSecret } from '../peers/secret.js';
 const prefix = 'kvorum-join';
 const idBytes = 8;
 
-/** How long a token is good, ms: by default, and at most. */
+/** The default and maximum TTL of a token. */
 export const tokenLife = { defaultMs: 3_600_000, maxMs: 7 * 24 * 3_600_000 } as const;
 
 export interface JoinToken {
   /** 16 hexadecimal digits. */
   readonly tokenId: string;
-  /** By the wall clock of the leader. */
+  /** Compared with the leader's wall clock. */
   readonly expiresMs: number;
-  /** What both sides prove to know: 32 bytes, never sent. */
+  /** The 32-byte key that both sides prove they know. It is never sent. */
   readonly key: Uint8Array;
 }
 
-/** A new token, as text for people. */
+/** Creates a token in its text form. */
 export function makeToken(secret: ClusterSecret, clock: Clock, entropy: Entropy, lifeMs: number): string {
   const tokenId = toHex(entropy.bytes(idBytes));
   const expiresMs = Math.round(clock.wallMs() + lifeMs);
@@ -31,7 +31,7 @@ export function makeToken(secret: ClusterSecret, clock: Clock, entropy: Entropy,
   return [prefix, tokenId, expiresMs.toString(36), key].join('.');
 }
 
-/** Throws `INVALID_ARGUMENT` for what is no token. */
+/** Throws `INVALID_ARGUMENT` if `text` is malformed. */
 export function readToken(text: string): JoinToken {
   const found = /^kvorum-join\.([0-9a-f]{16})\.([0-9a-z]{1,11})\.([A-Za-z0-9_-]{43})$/.exec(text.trim());
   const [, tokenId = '', expires = '', key = ''] = found ?? [];
@@ -43,7 +43,7 @@ export function readToken(text: string): JoinToken {
   return { tokenId, expiresMs, key: new Uint8Array(Buffer.from(key, 'base64url')) };
 }
 
-/** The part of a token that only members can make of the rest. */
+/** Derives a token's key from the cluster secret. */
 export function tokenKey(secret: ClusterSecret, tokenId: string, expiresMs: number): Uint8Array {
   return secret.prove(packValue(['kvorum join token', tokenId, expiresMs]));
 }

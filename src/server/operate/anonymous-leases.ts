@@ -1,7 +1,7 @@
-// Leases of clients without a certificate are everybody's. Once clients must show one, those leases end: by
-// writes of the leader in nobody's name, so that all members do the same, and what belongs to somebody is
-// refused to them. Must say how many there are before it ends any, and end none of a cluster that has always
-// asked for certificates: what is older than the names in the log has no owner either.
+// Revokes the leases of anonymous clients once client certificates become mandatory, since any client can use
+// such a lease. The leader revokes them through the log as the anonymous principal, so all members agree and
+// owned leases cannot be affected. The count is logged before any is revoked. Nothing is revoked in a cluster
+// that always required certificates, where leases that predate principals in the log also have no owner.
 
 import { toByteString } from '../../base/bytes.js';
 import type { Disk, Entropy, Report, TimerHandle, Timers } from '../../base/env.js';
@@ -18,21 +18,21 @@ export interface AnonymousLeasesOptions {
   readonly timers: Timers;
   readonly entropy: Entropy;
   readonly report: Report<NodeEvent>;
-  /** The data folder. */
+  /** The data directory. */
   readonly disk: Disk;
   readonly node: Pick<ServerNode, 'raft' | 'stateMachine'> & {
     readonly local: Pick<ServerNode['local'], 'request'>;
   };
-  /** Clients may come without a certificate. */
+  /** Clients may connect without a certificate. */
   readonly areLetIn: boolean;
 }
 
 const lookMs = 5_000;
-/** Leases that are ended by one look, and that are read at once. */
+/** The number of leases revoked per check, and read per page. */
 const endedAtOnce = 1_000;
 const writeTimeoutMs = 10_000;
 
-/** Nobody waits for the answers: the next look sees what is left. */
+/** A caller that discards responses. The next check finds any leases that remain. */
 const nobody: Caller = {
   principal: anonymous,
   limits: { requestsMax: Infinity, streamsMax: 0 },
@@ -54,7 +54,9 @@ export class AnonymousLeases {
     this.look();
   }
 
-  /** The cluster file, read again, asks clients for certificates from the next start on. */
+  /**
+   * Warns in advance when a reloaded cluster file will require client certificates after the next restart.
+   */
   foretell(): void {
     const { areLetIn, node, report } = this.options;
     const leases = idsOf(node.stateMachine)?.length ?? 0;
@@ -72,7 +74,7 @@ export class AnonymousLeases {
       if (areLetIn) noteAnonymous(disk);
       else if (hadAnonymous(disk)) this.endAll(disk);
     } catch {
-      // The disk takes nothing now, which others tell of: the next look tries again.
+      // Disk errors are reported elsewhere. The next check retries.
     }
   }
 
@@ -80,7 +82,7 @@ export class AnonymousLeases {
     const { node, report } = this.options;
     const { raft, stateMachine } = node;
     if (raft?.leaderId === undefined || stateMachine === undefined) return;
-    // Below it nothing has an owner, whoever began it.
+    // Below this level no lease has an owner, so anonymous leases cannot be identified.
     if (stateMachine.formatLevel < commandLevels.principal) {
       forgetAnonymous(disk);
       return;
@@ -92,7 +94,7 @@ export class AnonymousLeases {
       report({ kind: 'anonymousLeasesEnd', leases: ids.length, isAtRestart: false });
       return;
     }
-    // Only a leader that has applied an entry of its own term knows all that there are.
+    // Only a leader that has applied an entry of its own term knows all leases.
     if (raft.role !== 'leader' || stateMachine.appliedTerm !== raft.currentTerm) return;
     if (ids.length === 0) forgetAnonymous(disk);
     else this.end(ids.slice(0, endedAtOnce), stateMachine.clusterTimeMs);
@@ -116,7 +118,7 @@ export class AnonymousLeases {
   }
 }
 
-/** Of all leases without an owner; `undefined`: it cannot be told at this moment. */
+/** The ids of all leases without an owner; `undefined` if they cannot be read right now. */
 function idsOf(state: StateMachine | undefined): LeaseId[] | undefined {
   const ids: LeaseId[] = [];
   for (let after = 0; ;) {

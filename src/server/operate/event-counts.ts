@@ -1,10 +1,10 @@
-// How often each kind of event happened since the start of the process, for metrics: what a replaced member
-// told is counted all the same. One number for each kind; what an event holds is not kept.
+// Counts events by kind since the process started, for metrics. The counts survive the replacement of a
+// replica.
 
 import type { NodeEvent, NodeEventKind } from '../events.js';
 
 export class EventCounts {
-  /** How often another leader became known than before, or one at all. */
+  /** How many times this node has learned of a new leader, including the first. */
   leaders = 0;
   private readonly counts = new Map<NodeEventKind, number>();
 

@@ -1,5 +1,5 @@
-// How each event reads in the log of a node. People read these lines; no program may: the kind of the event
-// stands beside the text in each line (event-log.ts).
+// The log level, message and fields of each event. Messages are for people and may change; programs should
+// match the `event` field of a line (event-log.ts).
 
 import type { LogFields } from '../../base/env.js';
 import { raftSettings } from '../../raft/config.js';
@@ -9,17 +9,17 @@ import { whyRemoved } from '../snapshots/figures.js';
 export interface EventLine<E extends NodeEvent> {
   readonly level: 'debug' | 'info' | 'warn' | 'error';
   text(event: E): string;
-  /** Beside the text; without it: all that the event holds. */
+  /** The structured fields of the line. Default: all fields of the event. */
   fields?(event: E): LogFields;
   /**
-   * What it comes from, such as a peer or a disk, when that can cause it without end: of each, one line is
-   * written in a while, with how many there were beside it. Without it the kind as a whole counts, and a few
-   * more lines of it are written.
+   * The rate limit key, such as a peer or the disk, for an event that one source can repeat indefinitely.
+   * Each source gets one line per window, plus a count of those omitted. Without it, the event kind shares
+   * one larger limit.
    */
   source?(event: E): string;
   /**
-   * Whoever reaches the port can cause it, as often and from as many places as he likes: the kind as a whole
-   * counts, and few lines of it are written.
+   * Anyone who can reach the port can trigger the event, from any number of addresses, so the event kind
+   * shares one strict rate limit.
    */
   readonly byAnyone?: true;
 }
@@ -66,7 +66,7 @@ const eventLines = {
       `${lines.toLocaleString('en')} lines of this log were lost: they came faster than they were read`,
   },
   folderNotClosed: { level: 'warn', text: () => 'the folder cannot be closed' },
-  // Becoming part of a cluster.
+  // Bootstrap and configuration.
   formingWaits: {
     level: 'info',
     text: () => 'the cluster is not formed yet; members have not been heard',
@@ -125,7 +125,7 @@ const eventLines = {
       (isAtRestart ? 'when the nodes are started with this cluster file' : 'in some seconds') +
       ': clients must show one',
   },
-  // Damage.
+  // Corruption and repair.
   scrubStarted: { level: 'info', text: () => 'scrub started' },
   scrubCompleted: { level: 'info', text: () => 'scrub completed: the data is intact' },
   scrubInterrupted: { level: 'warn', text: () => 'the scrub ended without a result' },
@@ -211,7 +211,7 @@ const eventLines = {
     text: ({ peer }) =>
       `node ${peer} has lost what it acknowledged: its disk was damaged; it is supplied anew`,
   },
-  // Members that do not hold the same.
+  // Divergence between members.
   historiesDiffer: {
     level: 'error',
     text: ({ contradiction: { memberId, leaderId, index, term } }) => {
@@ -268,7 +268,8 @@ const eventLines = {
       const fact = `a round trip to node ${peer} takes ${roundTripMs} ms`;
       const limit = `more than a third of raft.electionTimeoutMsMin, ${electionTimeoutMsMin} ms`;
       const timeoutMs = 10 * roundTripMs;
-      // A setting that is refused at the next start would be no help, and no distance takes so long.
+      // Never suggest a value that the next start would reject. Network latency cannot explain such a delay
+      // anyway.
       const isSettable = 2 * timeoutMs <= raftSettings.electionTimeoutMsMax.max;
       const advice = isSettable
         ? `set that to ${timeoutMs} and its maximum to twice as much on all nodes`
@@ -473,7 +474,7 @@ const eventLines = {
     text: ({ error }) => `a store that is not in use cannot be removed: ${error}`,
     fields: none,
   },
-  // The data folder, and the log in it.
+  // The data directory and the WAL.
   folderNarrowed: {
     level: 'warn',
     text: ({ mode }) =>
@@ -502,7 +503,7 @@ const eventLines = {
   tornTailCut: { level: 'warn', text: () => 'cut off what a crash left of the last write to the log' },
 } satisfies { readonly [K in NodeEventKind]: EventLine<EventOf<K>> };
 
-/** What whoever reaches the port can cause in the log. */
+/** The event kinds that anyone who can reach the port can trigger. */
 export type KindByAnyone = {
   [K in NodeEventKind]: (typeof eventLines)[K] extends { readonly byAnyone: true } ? K : never;
 }[NodeEventKind];

@@ -1,7 +1,6 @@
-// The log of a node, made from its events: one line for each, but for what comes again and again: of that so
-// many lines are written in a while, and at its end one more that says how many there were beside them. What
-// counts as the same says the declaration of the event (event-lines.ts), never its text. Each line carries
-// the kind of its event, for programs that read logs.
+// Writes a node's events as rate-limited log lines. When a window's limit is exceeded, one more line at its
+// end reports how many were omitted. Events are grouped by their declaration (event-lines.ts), never by their
+// text. Each line carries its event kind for programs that parse logs.
 
 import type { Clock, LogFields, Logger, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeEvent } from '../events.js';
@@ -12,18 +11,18 @@ interface Allowance {
   readonly windowMs: Millis;
 }
 
-/** Of one kind. */
+/** The limit per event kind. */
 const ofKind: Allowance = { lines: 20, windowMs: 10_000 };
-/** Of one kind and source. */
+/** The limit per event kind and source. */
 const ofSource: Allowance = { lines: 1, windowMs: 10_000 };
-/** Of one kind that everybody can cause who reaches the port, from any number of places. */
+/** The limit per kind for events that anyone who can reach the port can trigger. */
 const byAnyone: Allowance = { lines: 3, windowMs: 60_000 };
 /**
- * Longest text of such a line, and of each of its fields: strangers have a part in what it says. Room for the
- * rule, subject, issuer and expiry of a certificate that is refused.
+ * The length limit for the message and each field of such an event, whose text is partly untrusted. It fits
+ * the reason, subject, issuer and expiry of a rejected certificate.
  */
 const wordsOfAnyoneMax = 220;
-/** Sources that are told apart at a time; further ones count as one. */
+/** The number of sources tracked at once. Further sources share one window. */
 const sourcesMax = 256;
 
 /** The fields that every line has, and the name that an event's own field gets instead. */
@@ -41,7 +40,7 @@ interface Window {
   readonly startedMs: Millis;
   written: number;
   omitted: number;
-  /** The last event that was left out. */
+  /** The last omitted event. */
   last: NodeEvent | undefined;
   timer: TimerHandle;
 }
@@ -74,7 +73,7 @@ export class EventLog {
     }
   }
 
-  /** Says what is still to be said of what was left out. */
+  /** Writes the summaries of all windows with omitted events. */
   close(): void {
     for (const window of this.windows.values()) if (window.omitted > 0) this.end(window);
   }

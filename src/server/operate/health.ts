@@ -1,5 +1,5 @@
-// Computes a node's view of the cluster's health for `status` and the metrics: which members are available, how
-// many more voters may fail, and whether there is space for writes. The leader judges members by their
+// Computes a node's view of the cluster's health for `status` and the metrics: which members are available,
+// how many more voters may fail, and whether there is space for writes. The leader evaluates members by their
 // responses; a follower only by its connections.
 
 import type { NodeId } from '../../base/env.js';

@@ -1,14 +1,13 @@
-// What a node answers to plain HTTP: the one declaration of its paths and their methods. Bad requests do not
-// come here: an unknown path, another method or a body over its limit is answered by the transport.
+// Declares a node's HTTP routes. The transport handles unknown paths, wrong methods and oversized bodies.
 
 import type { HttpAnswer, HttpRoutes } from '../../transport/http.js';
 import type { ServerNode } from '../node.js';
 import type { Metrics } from './metrics.js';
 
-/** Is the process alive, may it get requests, and its figures. */
+/** The liveness, readiness and metrics routes. */
 export function createRoutes(node: ServerNode, metrics: Metrics): HttpRoutes {
   return {
-    // That it is answered says that the loop turns.
+    // Any response shows that the event loop is running.
     '/livez': { GET: () => text(200, 'ok') },
     '/readyz': { GET: () => readiness(node) },
     '/metrics': {
@@ -17,7 +16,7 @@ export function createRoutes(node: ServerNode, metrics: Metrics): HttpRoutes {
   };
 }
 
-/** 200 when the node can answer a linearizable read now, else 503 with the reason. */
+/** 200 if the node can serve a linearizable read now, otherwise 503 with the reason. */
 function readiness(node: ServerNode): Promise<HttpAnswer> {
   return new Promise((resolve) => {
     node.readiness((reason) => resolve(reason === undefined ? text(200, 'ok') : text(503, reason)));

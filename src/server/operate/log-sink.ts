@@ -1,16 +1,15 @@
-// Where the lines of a log wait to be written. Must never hold up the loop, nor take memory without end: one
-// write is under way at a time, elsewhere than on the loop, and what does not fit is left out, counted, and
-// told of once there is room. A reader that never reads, a full disk below a log file, a terminal that was
-// stopped: the node goes on.
+// A bounded, non-blocking buffer for log lines. One write is in flight at a time, off the event loop. Lines
+// that do not fit are dropped and counted, and the count is logged once there is space. A stalled reader, a
+// full disk or a suspended terminal therefore never blocks the node.
 
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import { visibleJson } from '../../base/text.js';
 
-/** Where bytes go: a descriptor, or what a test puts in its place. */
+/** The destination: a file descriptor or a test double. */
 export interface LogOutput {
   /** May write less than it was given; EAGAIN when nothing can be written now. */
   write(bytes: Uint8Array, done: (error: NodeJS.ErrnoException | null, written: number) => void): void;
-  /** As `write`, at once: at the end of the process. */
+  /** A synchronous `write`, for process exit. */
   writeSync(bytes: Uint8Array): number;
   close(): void;
 }
@@ -19,17 +18,17 @@ export interface LogSinkOptions {
   readonly output: LogOutput;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** So many lines were lost since the last call, and there is room again. */
+  /** Called when the buffer has space again, with the number of lines dropped since the last call. */
   onRoom(lines: number): void;
 }
 
 export const logBufferBytesMax = 1_048_576;
-/** Errors are taken beyond that: why a node ended must not be lost in what it said before. */
+/** Extra capacity for error lines, so that the reason for a fatal stop is not dropped from a full buffer. */
 const errorBytesMax = 65_536;
-/** A pipe takes so much as a whole or not at all, so lines of several writers never mix. */
+/** `PIPE_BUF`: pipe writes up to this size are atomic, so lines of several writers never interleave. */
 const pieceBytesMax = 4_096;
 const retryMs: Millis = 50;
-/** How long a write that is under way gets when the process ends at once. */
+/** How long `flushSync` waits for the write in flight. */
 const lastPieceMs: Millis = 50;
 const lastRetryMs: Millis = 5;
 /** Pino's number for `error`. */
@@ -38,16 +37,16 @@ const errorLevel = 50;
 const saysLevels: unique symbol = Symbol.for('pino.metadata');
 
 export class LogSink {
-  /** Pino says the level of each line in `lastLevel` before it writes it. */
+  /** Makes pino set `lastLevel` before it writes each line. */
   readonly [saysLevels] = true;
   lastLevel = 0;
-  /** Since the start. */
+  /** Lines dropped since the start. */
   lostLines = 0;
   private readonly options: LogSinkOptions;
   private readonly lines: string[] = [];
-  /** Of `lines` and `piece` together. */
+  /** The total size of `lines` and `piece`. */
   private bytes = 0;
-  /** A write is under way: its descriptor must stay open. */
+  /** A write is in flight, so the descriptor must stay open. */
   private isWriting = false;
   private isClosed = false;
   private piece: { bytes: Uint8Array; readonly lines: number } | undefined;
@@ -63,7 +62,10 @@ export class LogSink {
     return this.bytes;
   }
 
-  /** One line of JSON with its end, or several: who reads them may be a terminal. */
+  /**
+   * Takes one or more complete JSON lines. Control characters are escaped, since the reader may be a
+   * terminal.
+   */
   write(json: string): void {
     const line = visibleJson(json);
     const bytes = Buffer.byteLength(line);
@@ -92,8 +94,8 @@ export class LogSink {
   }
 
   /**
-   * As `flush`, without the loop: the process is about to end. What is under way by then counts as written:
-   * nobody can tell any more.
+   * A synchronous `flush` for process exit. The write in flight counts as done, since its result can no
+   * longer be observed.
    */
   flushSync(timeoutMs: Millis): void {
     if (this.bytes === 0) return;
@@ -115,7 +117,7 @@ export class LogSink {
     }
   }
 
-  /** Nothing is written after it. */
+  /** Discards the buffer and all later lines. */
   close(): void {
     if (this.retry !== undefined) this.options.timers.clear(this.retry);
     this.forgetAll();
@@ -149,7 +151,7 @@ export class LogSink {
       if (this.isClosed) this.options.output.close();
       if (this.piece !== piece) return;
       if (error !== null && !isForNow(error)) {
-        // A full disk, or nobody at the other end: what comes later may pass.
+        // The disk is full or the reader is gone. Later writes may still succeed.
         this.lose(piece.lines);
         this.bytes -= piece.bytes.length;
         this.piece = undefined;
@@ -197,12 +199,12 @@ export class LogSink {
 
 const noBytes = new Uint8Array(0);
 
-/** Nothing is wrong with the output: it takes nothing at this moment. */
+/** Whether the error is transient and the write should be retried. */
 function isForNow({ code }: NodeJS.ErrnoException): boolean {
   return code === 'EAGAIN' || code === 'EBUSY' || code === 'EINTR';
 }
 
-/** Holds up everything: only while the process ends. */
+/** Blocks the event loop, so it is used only at process exit. */
 function sleep(ms: Millis): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

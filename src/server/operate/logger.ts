@@ -1,5 +1,5 @@
-// Text output of a node: JSON lines, one per event, by pino. They go to standard error, through a sink that
-// never holds up the loop; standard output belongs to data.
+// Creates the node's pino logger, which writes one JSON line per event. Lines go to standard error through a
+// non-blocking sink; standard output is reserved for data.
 
 import { pino } from 'pino';
 import type { Logger } from '../../base/env.js';

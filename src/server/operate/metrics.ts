@@ -1,6 +1,5 @@
-// Figures of a node in Prometheus' text format, each declared once: with what it says, its unit, and where it
-// comes from. They are read from the node when asked for, so that the hot path counts nothing twice.
-// `docs/metrics.md` is made of these declarations.
+// Declares and serves a node's Prometheus metrics. Values are read from the node at scrape time, so the hot
+// path counts nothing twice. `docs/metrics.md` is generated from these declarations.
 
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { durationBoundsMs, type Durations } from '../../base/durations.js';
@@ -11,7 +10,7 @@ import type { Scrubber } from '../scrub/scrubber.js';
 import { LogAges, noteIntervalMs } from './log-ages.js';
 import type { OwnCertificates } from './own-certificates.js';
 
-/** What figures are read from. */
+/** The objects that metrics are read from. */
 export interface MetricSource {
   readonly node: ServerNode;
   readonly entrance: {
@@ -23,11 +22,11 @@ export interface MetricSource {
   /** Absent where the node has no real files. */
   readonly scrubber?: Pick<Scrubber, 'stats'>;
   readonly version: string;
-  /** Lines of the log of this process that were lost. */
+  /** The number of log lines that this process has dropped. */
   lostLogLines(): number;
 }
 
-/** One of several values of a metric, by the label that tells them apart. */
+/** One series of a labelled metric. */
 interface Labelled {
   readonly label: string;
   readonly value: number;
@@ -35,9 +34,9 @@ interface Labelled {
 
 interface Declared {
   readonly help: string;
-  /** `1`: a number without a unit, of whatever the name says. */
+  /** `1` means a dimensionless number or a count. */
   readonly unit: '1' | 'bytes' | 'seconds';
-  /** The part that knows it. */
+  /** The module that supplies the value. */
   readonly from: string;
 }
 
@@ -46,14 +45,16 @@ type Several = { readonly labelName: string; read(source: MetricSource): readonl
 type Metric = Declared &
   (
     | ({ readonly type: 'gauge' } & (One | Several))
-    /** Only grows: what a replaced member counted is kept, or it begins again, as after a restart. */
+    /**
+     * Monotonic. When the replica is replaced, a counter either carries over or resets as after a restart.
+     */
     | ({ readonly type: 'counter' } & (One | Several))
     | { readonly type: 'histogram'; read(source: MetricSource): Durations | undefined }
   );
 
 type MetricName = `kvorum_${string}`;
 
-/** A counter's name ends in `_total`, and no other's does: that is how Prometheus tells them. */
+/** By Prometheus convention, the names of counters, and only those, end in `_total`. */
 export const metrics: Readonly<Record<MetricName, Metric>> = {
   kvorum_raft_term: {
     type: 'gauge',
@@ -483,7 +484,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
 type Raft = NonNullable<ServerNode['raft']>;
 type Follower = ReturnType<Raft['progress']>[number];
 
-/** Empty at a node that does not lead. */
+/** Empty unless this node is the leader. */
 function ofFollowers(
   raft: Raft | undefined,
   valueOf: (follower: Follower, raft: Raft) => number,
@@ -503,14 +504,14 @@ function labelled(values: Readonly<Record<string, number>>): Labelled[] {
   return Object.entries(values).map(([label, value]) => ({ label, value }));
 }
 
-/** Whoever asks more often gets the same answer again: a figure is never worth more than that. */
+/** Scrapes within this interval get a cached response, which bounds their cost. */
 const freshMs: Millis = 1_000;
 
 export interface MetricsOptions extends Omit<MetricSource, 'ages'> {
   readonly timers: Timers;
 }
 
-/** The figures of one node, and of its process. */
+/** The metrics of one node and its process. */
 export class Metrics {
   readonly contentType: string;
   private readonly options: MetricsOptions;
@@ -528,7 +529,7 @@ export class Metrics {
     this.noteAge();
   }
 
-  /** All figures as text. */
+  /** All metrics in the Prometheus text format. */
   text(): Promise<string> {
     const nowMs = this.options.clock.nowMs();
     if (this.last === undefined || nowMs - this.last.atMs >= freshMs) {
@@ -537,7 +538,7 @@ export class Metrics {
     return this.last.text;
   }
 
-  /** Nothing is noted any more. */
+  /** Stops sampling the log index. */
   stop(): void {
     this.options.timers.clear(this.timer);
   }
@@ -559,7 +560,7 @@ function register(registry: Registry, source: MetricSource, name: string, metric
       aggregator: 'sum',
       values: valuesOf(name, metric.read(source)),
     });
-    // Counted elsewhere: this is only how the registry asks for it.
+    // The histogram is recorded elsewhere. This adapter only exposes it to the registry.
     registry.registerMetric({ name, get, reset: () => undefined } as unknown as Gauge);
     return;
   }

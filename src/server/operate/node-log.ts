@@ -1,5 +1,5 @@
-// The log of a node in a process: its events as lines on standard error, and what is done so that the last of
-// them are read, which say why it ended.
+// Writes a node's events to standard error, and flushes them at shutdown or process exit so that the reason
+// for stopping is not lost.
 
 import type { Millis, Report } from '../../base/env.js';
 import type { NodeEvent } from '../events.js';
@@ -9,7 +9,7 @@ import { createLogger, type LogLevel } from './logger.js';
 import { LogSink } from './log-sink.js';
 import { openStandardError } from './standard-error.js';
 
-/** How long the end of a node waits for whoever reads its log. */
+/** How long shutdown waits for the log to be flushed. */
 const lastLinesMs: Millis = 1_000;
 
 export class NodeLog {
@@ -33,12 +33,12 @@ export class NodeLog {
     process.on('exit', this.onExit);
   }
 
-  /** Lines that it had no room for, since the start. */
+  /** Lines dropped since the start because the buffer was full. */
   get lostLines(): number {
     return this.sink.lostLines;
   }
 
-  /** Says what is still to be said, and resolves when it is written, or nobody has read it for a while. */
+  /** Writes pending summaries and flushes, waiting at most `lastLinesMs`. */
   async end(): Promise<void> {
     this.events.close();
     await this.sink.flush(lastLinesMs);

@@ -1,6 +1,6 @@
 // Reloads the certificates of a running node when a file changes or on request, and warns before they expire.
-// Files that cannot be used change nothing and are retried, since a certificate may only be early. New
-// entries of the deny list take effect whatever is wrong with the other files.
+// Unusable files change nothing and are retried, since a certificate may just not be valid yet. New entries
+// of the deny list take effect even if the other files are unusable.
 
 import type { X509Certificate } from 'node:crypto';
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
@@ -15,31 +15,31 @@ export interface OwnCertificatesOptions {
   readonly report: Report<NodeEvent>;
   /** Throws for files that cannot be used. */
   readonly load: () => TlsPolicy;
-  /** The list of the denied alone. Throws when it cannot be used. */
+  /** Loads only the deny list. Throws if it is unusable. */
   readonly loadDenied: () => ReadonlySet<string>;
-  /** Another one after each change of a file. */
+  /** A string that changes whenever a file changes. */
   readonly version: () => string;
   readonly use: (policy: TlsPolicy) => void;
 }
 
-/** How often the files are looked at. */
+/** The polling interval for file changes. */
 const lookMs: Millis = 5_000;
 const dayMs: Millis = 86_400_000;
-/** Days before the end at which the log warns. */
+/** The log warns this many days before expiry. */
 const warnedDays = [30, 7, 1] as const;
 
 export class OwnCertificates {
   private readonly options: OwnCertificatesOptions;
-  /** In use. */
+  /** The policy in use. */
   private policy: TlsPolicy;
   private version: string;
-  /** For each certificate by its fingerprint, the last one of `warnedDays` that was warned of. */
+  /** The last threshold of `warnedDays` that was logged, by certificate fingerprint. */
   private readonly warned = new Map<string, number>();
-  /** Why the files as they are now are not used. */
+  /** Why the current files are unusable, if they are. */
   private fault: string | undefined;
   private timer: TimerHandle;
 
-  /** `policy`: what was read from the files, and is in use. `version`: that they had before. */
+  /** `policy` is the loaded policy in use, and `version` that of its files before they were read. */
   constructor(options: OwnCertificatesOptions, policy: TlsPolicy, version: string) {
     this.options = options;
     this.policy = policy;
@@ -47,12 +47,15 @@ export class OwnCertificates {
     this.look();
   }
 
-  /** Until the own certificate ends; less than 0 when it has. */
+  /** Time until the node's certificate expires; negative once it has. */
   get leftMs(): Millis {
     return (this.policy.credentials.expiresAtMs ?? Infinity) - this.options.clock.wallMs();
   }
 
-  /** The trusted CAs and the intermediates of the own chain, by their SHA-256, and what is left of each. */
+  /**
+   * The trusted CAs and the intermediates of the node's chain, by SHA-256 fingerprint, with the time until
+   * each expires.
+   */
   get authorities(): { readonly label: string; readonly leftMs: Millis }[] {
     const { authorities, chain } = this.policy.credentials;
     const all = [...authorities, ...(chain?.path.slice(1) ?? [])];
@@ -60,7 +63,7 @@ export class OwnCertificates {
     return [...distinct].map(([label, leftMs]) => ({ label, leftMs }));
   }
 
-  /** What is wrong, for the status; empty when nothing is. */
+  /** Warnings for the status; empty if there are none. */
   get trouble(): string {
     const expiry = this.expiryWarning;
     if (this.fault === undefined) return expiry;
@@ -91,14 +94,17 @@ export class OwnCertificates {
     return this.fault;
   }
 
-  /** The own certificate may have expired, say. Takes nobody off the list: a whole set of files does that. */
+  /**
+   * Applies new deny list entries when the other files are unusable, for example after the certificate has
+   * expired. Entries are removed only by a successful reload.
+   */
   private denyMore(): void {
     const { credentials, rules, clients } = this.policy;
     let denied: ReadonlySet<string>;
     try {
       denied = new Set([...rules.denied, ...this.options.loadDenied()]);
     } catch {
-      // What is wrong with the files was told.
+      // The failed reload has already been reported.
       return;
     }
     if (denied.size === rules.denied.size) return;

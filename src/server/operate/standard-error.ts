@@ -1,12 +1,12 @@
-// Standard error as a place for the lines of a log. Writes are made on a thread of the pool: a file on a disk
-// that hangs holds up one thread, and with it no more than the lines.
+// Standard error as a `LogOutput`. Writes run on the thread pool, so a hung disk blocks one pool thread and
+// the log lines, but not the node.
 
 import { close, constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 import type { LogOutput } from './log-sink.js';
 
 const descriptor = 2;
 
-/** To be closed when nothing more is to be written. */
+/** The caller must close the result. */
 export function openStandardError(): LogOutput {
   const own = openAnew();
   const target = own ?? descriptor;
@@ -20,10 +20,10 @@ export function openStandardError(): LogOutput {
 }
 
 /**
- * Pipes and terminals a second time, by the name that Linux gives to what a process has open: whether writes
- * to standard error block is a property of what several processes share, and any of them may change it. A
- * thread that waits for a reader who never reads would keep the process from ending. `undefined` where that
- * is not possible; `kvorum start` does not block on those either, since Node makes them so.
+ * Reopens a pipe or terminal through Linux's `/proc` in non-blocking mode. The mode of the inherited
+ * descriptor is shared with other processes, any of which may change it, and a thread blocked on a stalled
+ * reader would keep the process from exiting. Returns `undefined` if this is not possible; `kvorum start`
+ * still does not block then, because Node makes these descriptors non-blocking.
  */
 function openAnew(): number | undefined {
   try {

@@ -9,7 +9,7 @@ import type { NodeEvent } from '../events.js';
 import type { StreamOut, StreamSource, StreamTopic } from '../front/streams.js';
 import type { Pace } from './verify.js';
 
-/** A start verifies only part of a large store, and a node may never run for a whole interval. */
+/** Startup verifies only part of a large store, and a node may never run for a whole interval. */
 const firstDelayMsMax: Millis = 600_000;
 const retryDelayMs: Millis = 60_000;
 /** A scrub pauses this many times as long as it held the event loop, so it takes about 3% of it. */
@@ -66,9 +66,12 @@ class Subscriber {
 
 export class Scrubber implements StreamTopic {
   private readonly options: ScrubberOptions;
-  /** Of the scrub that runs; `undefined` when none does. */
+  /** The subscribers of the running scrub; `undefined` when none is running. */
   private subscribers: Set<Subscriber> | undefined;
-  /** They get the next scrub: the one that runs may have passed a file that changed before they asked. */
+  /**
+   * Subscribers that wait for the next scrub, since the running one may have passed a file that changed
+   * before their request.
+   */
   private readonly waiting = new Set<Subscriber>();
   private scheduleTimer: TimerHandle | undefined;
   private pauseTimer: TimerHandle | undefined;

@@ -53,7 +53,7 @@ async function verifyLog({ raft, wal }: ScrubTarget, pace: Pace): Promise<Kvorum
     });
     if (KvorumError.is(error, 'CORRUPT')) return error;
     if (error !== undefined) throw error;
-    // The rest is not durable yet, unless the log was cut beyond it meanwhile.
+    // The rest is not durable yet, unless the log was compacted past it meanwhile.
     if (entries.length === 0 && firstIndex > raft.baseIndex) break;
     firstIndex = Math.max(firstIndex + entries.length, raft.baseIndex + 1);
     await pace(

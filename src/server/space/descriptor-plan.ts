@@ -1,6 +1,6 @@
-// Who may have how many of the process's descriptors: first what a node cannot do without, then strangers and
-// clients. Pure, so that every limit can be tried. Must never give out more than there are: a node that finds
-// none for its log ends, and takes its clients with it.
+// Divides the process's file descriptors: first the node's essential needs, then unauthenticated connections
+// and clients. The total must never exceed the limit, because a node that cannot open its log stops and drops
+// its clients. Pure, so that tests can try every limit.
 
 import { KvorumError } from '../../base/errors.js';
 import { spareDescriptors } from '../../storage/disk/descriptors.js';
@@ -9,48 +9,53 @@ import type { OpenFiles } from './open-files.js';
 
 export interface DescriptorWants {
   readonly openFiles: OpenFiles;
-  /** Members of the cluster beside this one. */
+  /** The number of members other than this node. */
   readonly otherMembers: number;
-  /** Clients that are to be served at once, if there is room for them. */
+  /** The configured client limit, which the plan may lower. */
   readonly clientsMax: number;
 }
 
 export interface DescriptorPlan {
-  /** For the process, its files, and its links to members. */
+  /** For the process, its files and its peer links. */
   readonly reserved: number;
   readonly membersMax: number;
-  /** Connections that have not said who they are. */
+  /** The limit on unauthenticated connections. */
   readonly strangersMax: number;
   readonly clientsMax: number;
   /** Tables that one LevelDB keeps open. */
   readonly storeFilesMax: number;
 }
 
-/** What Node and its libraries have open before anything else, where it cannot be counted. */
+/** An estimate of the descriptors that Node and its libraries hold, used if they cannot be counted. */
 const processDescriptors = 32;
-/** Segments of the log: in use, ready, being made, and their folder. Each member may read one more. */
+/**
+ * WAL segments (active, ready and being prepared) and their directory. Reading for each other member may need
+ * one more.
+ */
 const logDescriptors = 8;
-/** Two stores, each with two logs, MANIFEST, LOCK, LOG and a new table open beside others, and the lock. */
+/**
+ * Two stores, each with two logs, MANIFEST, LOCK, LOG and a new table among others, plus the directory lock.
+ */
 const storeDescriptors = 2 * 8 + 4;
-/** The node's address, and what lives shortly: notes, listed folders, removed segments, the resolver. */
+/** The listener and short-lived uses: marker files, directory listings, segment removal and DNS. */
 const otherDescriptors = 7;
-/** Links of one member: each way one, and one that replaces it. */
+/** Links per member: one in each direction, and a replacement for each. */
 const linksPerMember = 4;
-/** The least that is worth a start. */
+/** The node does not start with capacity for fewer connections than these. */
 const strangersMin = 8;
 const clientsMin = 8;
-/** As many handshakes as this process does in a few seconds. */
+/** About as many handshakes as the process completes in a few seconds. */
 const strangersMax = 1_024;
 
 /**
- * LevelDB maps a table into memory and closes its file, as long as all stores of the process together have at
- * most 1,000 open: up to here two stores and the lock of the folder stay below that.
+ * LevelDB memory-maps a table and closes its file while all stores of the process have at most 1,000 tables
+ * open. This limit keeps two stores and the directory lock below that.
  */
 const mappedFilesMax = 450;
-/** With this many the tables of a store beyond the mapped ones get descriptors of their own. */
+/** From this descriptor limit on, tables beyond the memory-mapped ones get descriptors of their own. */
 const plenty = 8_192;
 
-/** Throws `CONFIG`, which says what the limit must be, when there are too few for a node. */
+/** Throws `CONFIG`, naming the required limit, if there are too few descriptors. */
 export function planDescriptors({ openFiles, otherMembers, clientsMax }: DescriptorWants): DescriptorPlan {
   const { limit, openNow = processDescriptors } = openFiles;
   const membersMax = linksPerMember * otherMembers;

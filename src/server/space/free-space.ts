@@ -1,7 +1,7 @@
-// When a node leading must refuse growth: its log is at the quota, or its disk is nearly full. Refusing
-// early is what keeps a failed write, which ends a node, from happening; deleting, reading and replicating
-// go on for longer. A full disk of one member must not keep the others from taking writes, so that a node
-// leading with one hands over.
+// Decides when a leader must reject writes that add data: its log is at the quota, or its disk is nearly
+// full. Rejecting early prevents a failed disk write, which would stop the node; deletes, reads and
+// replication continue for longer. A leader with a full disk transfers leadership, so that one member cannot
+// block the cluster's writes.
 
 import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -14,16 +14,16 @@ import type { WalConfig } from '../config/node-config.js';
 import { LowDisk } from './low-disk.js';
 
 const lookIntervalMs: Millis = 500;
-/** Deletes get this much more log than puts: they are how an operator makes room. */
+/** Deletes may exceed the log quota by this fraction, because they are how an operator frees space. */
 const quotaSlackFraction = 0.1;
-/** Free bytes below which all writes are refused, in segments of the log. */
+/** All writes are rejected when free space is below this many WAL segments. */
 const fullSegments = 2;
-/** From one attempt to hand over to the next: soon at first, rarely where all disks are full. */
+/** The backoff between leadership transfer attempts, which become rare if all disks are full. */
 const handOverIntervalMsMin = 1_000;
 const handOverIntervalMsMax = 300_000;
 /**
- * The log keeps spares only while this multiple of the mark of a low disk is free beside them: they are gone
- * well before the store or a snapshot needs their room.
+ * The WAL keeps spare segments only while this multiple of the low-disk threshold is free in addition, so
+ * they are deleted well before the store or a snapshot needs the space.
  */
 const sparesFactor = 2;
 
@@ -58,7 +58,7 @@ export class FreeSpace {
     return this.disk.isLow;
   }
 
-  /** At the last look; `Infinity` before the first. */
+  /** As of the last check; `Infinity` before the first. */
   get freeBytes(): number {
     return this.disk.freeBytes;
   }
@@ -69,14 +69,14 @@ export class FreeSpace {
     return this.wal.isOverQuota ? 'the log is at wal.quotaBytes or short of disk' : undefined;
   }
 
-  /** Looks at the disk when it is time to. Called once per heartbeat. */
+  /** Checks free space if a check is due. Called once per heartbeat. */
   check(): void {
     this.disk.look();
   }
 
   /**
-   * Whether a node leading should try now to let another one lead. Each true answer is the beginning of an
-   * attempt: the next one comes an interval later, which doubles.
+   * Whether the leader should attempt a leadership transfer now. Returning true counts as an attempt and
+   * doubles the interval to the next one.
    */
   claimHandOver(): boolean {
     const nowMs = this.env.clock.nowMs();
@@ -86,7 +86,7 @@ export class FreeSpace {
     return true;
   }
 
-  /** Why a write cannot be taken: `NO_SPACE`, or `undefined` when it can. */
+  /** Returns `NO_SPACE` if the write must be rejected; otherwise `undefined`. */
   refuse(command: ClientCommand): KvorumError | undefined {
     const { isLow } = this.disk;
     if (!isLow && !this.wal.isOverQuota) return undefined;

@@ -1,16 +1,16 @@
-// How far V8 lets the heap of a node grow between two full collections. Left to itself it chooses between 1.1
-// and 4 times what is alive, by how fast objects are made, and counts buffers against that limit without
-// counting them in the speed. So large values got a full collection every few requests, a third of all
-// processor time, and small ones more memory than they need: docs/performance.md has the figures.
+// Fixes how far V8 lets the heap grow between full collections. By default V8 chooses 1.1 to 4 times the live
+// size from the allocation rate, and counts buffers against the limit but not in the rate. Large values then
+// cause a full collection every few requests, costing a third of all CPU time, and small values use more
+// memory than needed. See docs/performance.md.
 
 import { setFlagsFromString } from 'node:v8';
 
-/** Three times what is alive: then dead buffers are found by a collection of the young generation first. */
+/** Three times the live size, so that young-generation collections free dead buffers first. */
 const heapGrowingPercent = 200;
 
 /**
- * Holds for the whole process, so it is for a program that is a node and nothing else. `nodeFlags`: of the
- * command line of `node`; what is chosen there stands.
+ * Affects the whole process, so call it only in a process dedicated to a node. A value set in `nodeFlags`,
+ * the command line of `node`, takes precedence.
  */
 export function steadyHeapGrowth(nodeFlags: readonly string[]): void {
   if (nodeFlags.some((flag) => /^--heap[-_]growing[-_]percent\b/.test(flag))) return;

@@ -1,6 +1,6 @@
-// Decides how much of the log is kept: it is cut to about half of its limits when it is over one of them.
-// Must never cut what the store does not hold durably. Followers and snapshots that still need a part of the
-// log keep it, but not for ever: a limit that any slow peer can lift is none.
+// Compacts the Raft log to about half of its limits when it exceeds one of them. Only entries that are
+// durable in the store are removed. Followers and snapshot transfers can delay compaction, but only up to a
+// bound, so a slow peer cannot make the log grow without limit.
 
 import type { NodeEnv } from '../../base/env.js';
 import type { NodeConfig } from '../config/node-config.js';
@@ -9,7 +9,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { Wal } from '../../storage/wal/wal.js';
 
-/** What it looks at of a replica (replica/context.ts). */
+/** The subset of the replica context (replica/context.ts) that is used here. */
 export interface LogRetentionContext {
   readonly env: { readonly clock: Pick<NodeEnv['clock'], 'nowMs'> };
   readonly config: {
@@ -22,18 +22,21 @@ export interface LogRetentionContext {
   readonly loop: { truncatePrefix(index: LogIndex): void };
 }
 
-/** Snapshots on their way need the entries after this one; `undefined`: none is. */
+/**
+ * Snapshot transfers in progress need the entries after `pinnedIndex`, which is `undefined` if there are
+ * none.
+ */
 export interface SnapshotPins {
   readonly pinnedIndex: LogIndex | undefined;
 }
 
-/** So many times over its limits the log is kept for live followers, and for snapshots on their way. */
+/** The log may grow to these multiples of its limits for live followers and for snapshot transfers. */
 const followersLimit = 2;
 const sendsLimit = 4;
 
 /**
- * How many segments the log keeps to use them again: what a cut by bytes takes, and one for a cut that comes
- * late. As many are needed until the next cut.
+ * The number of segments kept for reuse: those that one compaction by size frees, plus one in case it runs
+ * late. The log needs that many until the next compaction.
  */
 export function spareSegmentsMaxOf({ snapshot, wal }: Pick<NodeConfig, 'snapshot' | 'wal'>): number {
   return Math.ceil(snapshot.logBytesMax / 2 / wal.segmentBytes) + 1;
@@ -48,7 +51,9 @@ export class LogRetention {
     this.pins = pins;
   }
 
-  /** Cuts the log if it is over its limits. Cheap: call it whenever the log or the store has moved. */
+  /**
+   * Compacts the log if it is over its limits. Cheap enough to call whenever the log or the store advances.
+   */
   check(): void {
     const { config, raft, wal, stateMachine, loop } = this.context;
     const { logEntriesMax, logBytesMax } = config.snapshot;
@@ -68,7 +73,10 @@ export class LogRetention {
     if (index > baseIndex) loop.truncatePrefix(index);
   }
 
-  /** While leading: the matchIndex of each other member heard within the election timeout. Else empty. */
+  /**
+   * The match index of each follower that responded within the election timeout. Empty unless this node is
+   * the leader.
+   */
   private liveMatchIndexes(): LogIndex[] {
     const { env, config, raft } = this.context;
     const heardSinceMs = env.clock.nowMs() - config.raft.electionTimeoutMsMax;

@@ -1,23 +1,23 @@
-// Whether the disk is nearly full. One mark for all who ask: what a node needs to go on writing its log.
-// Low below it, and no longer low only well above it, so that the verdict does not flicker. Must never block:
-// the verdict is that of the last look, and a look is cheap and soon done.
+// Detects a nearly full disk, with one threshold for all callers: the space that a node needs to keep writing
+// its log. Hysteresis keeps the result from flapping. Callers get the result of the last asynchronous check
+// and never block.
 
 import type { Millis, NodeEnv } from '../../base/env.js';
 
-/** Free bytes below which the disk is low, in segments of the log. */
+/** The low-disk threshold, in WAL segments. */
 const lowSegments = 4;
-/** Room again only above this multiple of the mark. */
+/** The disk stops being low only above this multiple of the threshold. */
 const recoveredFactor = 1.25;
 
 export interface LowDiskOptions {
   readonly env: Pick<NodeEnv, 'clock' | 'disk'>;
-  /** Of the log. */
+  /** The size of a WAL segment. */
   readonly segmentBytes: number;
-  /** A look is not older than this when `look` is called often enough. */
+  /** The minimum time between checks. */
   readonly intervalMs: Millis;
-  /** Bytes that the node holds and gives up when room is scarce: they count as free. Default none. */
+  /** Bytes that the node releases when space is short, which count as free. Default: 0. */
   readonly spareBytes?: () => number;
-  /** After each look that the disk answered. */
+  /** Called after each successful check. */
   looked(isLow: boolean, wasLow: boolean): void;
 }
 
@@ -38,12 +38,12 @@ export class LowDisk {
     return this.low;
   }
 
-  /** At the last look; `Infinity` before the first. */
+  /** As of the last check; `Infinity` before the first. */
   get freeBytes(): number {
     return this.free;
   }
 
-  /** Looks when it is time to. */
+  /** Checks free space if a check is due. */
   look(): void {
     const { env, intervalMs, spareBytes, looked } = this.options;
     if (this.isLooking || env.clock.nowMs() - this.lookedMs < intervalMs) return;
@@ -51,7 +51,7 @@ export class LowDisk {
     env.disk.freeBytes((error, freeBytes) => {
       this.isLooking = false;
       this.lookedMs = env.clock.nowMs();
-      // Who cannot say has not said that it is full: the write itself will tell.
+      // A failed check does not mean a full disk. If it is full, the next write reports that.
       if (error !== undefined) return;
       const wasLow = this.low;
       this.free = freeBytes + (spareBytes?.() ?? 0);

@@ -1,26 +1,26 @@
-// How many files this process may have open, and how many it has: what the system says, read once at the
-// start. Node raises the soft limit to the hard one by itself before any of this runs. Imports nothing of
-// kvorum: it is asked before a process loads the rest, which takes descriptors too.
+// Reads the process's file descriptor limit and current usage at startup. Node has already raised the soft
+// limit to the hard one by then. This file imports nothing from kvorum, because it runs before the other
+// modules load, and loading needs descriptors too.
 
 import { readdirSync, readFileSync } from 'node:fs';
 
 export interface OpenFiles {
-  /** The most there may be at once: files, sockets and all else that has a descriptor. */
+  /** The limit on open descriptors of all kinds, including sockets. */
   readonly limit: number;
-  /** Who says so. */
+  /** Where the limit was read from. */
   readonly source: 'the system' | "Node's report" | 'nobody, so the usual one is taken';
-  /** Open now; `undefined` where the system does not tell. */
+  /** The number of open descriptors; `undefined` if the system does not report it. */
   readonly openNow: number | undefined;
 }
 
-/** What most systems give a process, where none says. */
+/** The common default, assumed if the limit cannot be read. */
 const usualLimit = 1_024;
 /** Stands for no limit. */
 const unlimited = 1_048_576;
 
 /**
- * Loading a node opens about a hundred files of its program at once: with fewer descriptors than this it
- * fails half way, in the words of whichever file was the first without one.
+ * Loading the server opens about a hundred module files at once. With fewer descriptors than this it fails
+ * midway, with an obscure error about an arbitrary file.
  */
 export const loadingFilesMin = 128;
 
@@ -54,7 +54,7 @@ function toldBySystem(): number | undefined {
   }
 }
 
-/** Node's report has it on all systems but Windows, and takes longer to make. */
+/** Node's diagnostic report has the limit on all systems except Windows, but is slower to produce. */
 function reportedLimit(): unknown {
   const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
   return report.userLimits?.open_files?.soft;
@@ -70,7 +70,7 @@ function limitOf(value: unknown): number | undefined {
 
 function countOpen(): number | undefined {
   try {
-    // One of them is the folder that is being read.
+    // Exclude the descriptor of this directory listing.
     return readdirSync('/proc/self/fd').length - 1;
   } catch {
     return undefined;
