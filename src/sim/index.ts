@@ -1,6 +1,6 @@
-// The package's entry point for tests, `kvorum/testing`: a cluster inside a test, the simulator, and the
-// checkers for histories of one's own systems. Importing it must load neither sockets, nor LevelDB, nor the
-// server's logger: tests stay light, and run where native modules do not.
+// The `kvorum/testing` entry point: an in-process test cluster, the simulator, and history checkers that work
+// for any store. It must not import sockets, LevelDB or the server's logger, so that tests stay light and run
+// without native modules.
 
 export type { KvorumClient } from '../client/client.js';
 export { testCluster, type TestCluster } from './testing/test-cluster.js';

@@ -1,5 +1,5 @@
-// What a checker of history files found: which promise is broken, by which operations, and why in words. A
-// file may come from any store, so there is no place in a virtual world to point at.
+// The results of checking a history file: the violated invariant, the operations involved and a message. The
+// file may come from any store, so a finding has no node or virtual time.
 
 import { describeHistoryOperation, type HistoryOperation } from '../history/file.js';
 import type { InvariantId } from './violations.js';
@@ -8,17 +8,17 @@ export interface Finding {
   readonly id: InvariantId;
   readonly key: string;
   readonly message: string;
-  /** The operations that prove it together, first the one that must not have been answered so. */
+  /** The operations that prove the violation, starting with the one whose response is wrong. */
   readonly operations: readonly HistoryOperation[];
 }
 
-/** At most so many are listed: the first entries matter, the rest is echo. */
+/** Later findings are usually consequences of the first ones. */
 const findingsMax = 50;
 
 export class Findings {
   readonly list: Finding[] = [];
 
-  /** `reason` is told between the first operation and the others. */
+  /** The message consists of the first operation, `reason`, and the other operations. */
   add(id: InvariantId, reason: string, ...operations: readonly HistoryOperation[]): void {
     const [first, ...others] = operations;
     if (first === undefined || this.list.length >= findingsMax) return;

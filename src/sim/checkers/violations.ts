@@ -1,8 +1,8 @@
-// What the checkers found. A violation names the invariant that broke, not the line that noticed it:
-// shrinking a plan keeps only plans that break the same one. The list is bounded; the first entries matter,
-// the rest is echo.
+// Collects the invariant violations of a run. Each has an invariant id, which the shrinker uses to keep only
+// plans that fail in the same way. The list is bounded, because later violations are usually consequences of
+// the first.
 
-/** One name per property that the simulator watches. */
+/** Identifies an invariant that the simulator checks. */
 export type InvariantId =
   | 'electionSafety'
   | 'leaderAppendOnly'
@@ -82,7 +82,7 @@ export class Violations {
     return this.list.length > 0;
   }
 
-  /** By a fault of the plan these do not hold from now on, and nobody promised that they would. */
+  /** Ignores these invariants from now on, because an injected fault exceeds what they tolerate. */
   excuse(ids: readonly InvariantId[]): void {
     for (const id of ids) this.excused.add(id);
   }

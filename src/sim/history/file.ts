@@ -1,86 +1,92 @@
-// The file format of histories: what clients asked of a store and what they were told, as JSON lines, so that
-// any program can write one and any checker can read it. One operation per line:
+// Reads and writes history files, which record client requests and responses as JSON lines. Any program can
+// produce one. Each line is one operation:
 //
-//   {"c":"c1","op":"cas","k":"x","v":"b","exp":"a","call":1200,"ret":3400,"out":{"st":"ok","rev":7,"ver":2}}
-//   {"c":"c2","op":"delete","k":["x","y","z"],"call":4100,"ret":5000,"out":{"st":"ok","rev":8,"n":2}}
+// ```
+// {"c":"c1","op":"cas","k":"x","v":"b","exp":"a","call":1200,"ret":3400,"out":{"st":"ok","rev":7,"ver":2}}
+// {"c":"c2","op":"delete","k":["x","y","z"],"call":4100,"ret":5000,"out":{"st":"ok","rev":8,"n":2}}
+// ```
 //
-// The second deletes all of several keys that exist, at one moment and with one revision. A delete of a range
-// is written so too, with every key of the file that lies in it. A txn may tell its steps (steps.ts):
+// The second line deletes several keys atomically, at one revision. A range delete is written the same way,
+// listing every key of the file in that range. A txn may list its steps (steps.ts), also on one line:
 //
-//   {"c":"c3","op":"txn","k":["x","y"],"steps":[{"op":"append","k":"x","v":"a"},{"op":"list","k":"y",
-//     "v":["b"]}],"call":5100,"ret":5900,"out":{"st":"ok"}}    (one line)
+// ```
+// {"c":"c3","op":"txn","k":["x","y"],"steps":[{"op":"append","k":"x","v":"a"},{"op":"list","k":"y",
+//   "v":["b"]}],"call":5100,"ret":5900,"out":{"st":"ok"}}
+// ```
 //
-// Parsing is strict, because a checker that misreads evidence is worse than none: an operation that is
-// incomplete, or contradicts itself or another one, is refused with its line.
+// Parsing is strict, because misread evidence is worse than none. An incomplete or contradictory operation is
+// rejected with its line number.
 
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { describeStep, type HistoryStep, stepKinds } from './steps.js';
 
-/** What a client did. `cas` writes only if the key has the value that was expected. */
+/** The type of an operation. `cas` writes only if the key has the expected value. */
 export type HistoryKind = 'get' | 'put' | 'delete' | 'cas' | 'txn';
 
 /**
- * What the client learned. `ok`: it happened, between call and ret. `fail`: it certainly did not happen, or,
- * for a cas with `out.v`, it was judged and its condition did not hold; nothing was changed. `unknown`: a
- * write may have happened, may still happen at any time after call, or never; a read told nothing.
+ * The outcome as the client knows it.
+ * - `ok`: the operation took effect between `call` and `ret`.
+ * - `fail`: it certainly changed nothing. For a cas with `out.v`, the comparison ran and failed.
+ * - `unknown`: a write may take effect at any time after `call`, or never; a read returned nothing.
  */
 export type HistoryStatus = 'ok' | 'fail' | 'unknown';
 
 export interface HistoryOutcome {
   readonly st: HistoryStatus;
   /**
-   * Of a get with `ok`: the value read, null when the key was absent; required. Of a cas with `fail`: the
-   * value that was found instead, null when the key was absent; without it the cas was never judged. Not
-   * allowed elsewhere.
+   * The value found, or null if the key was absent. Required for an `ok` get. Optional for a failed cas,
+   * where omitting it means that the comparison never ran. Not allowed elsewhere.
    */
   readonly v?: string | null;
   /**
-   * The store's revision of the answer, an integer from 0: of a write that changed something its own; of a
-   * get, of a delete of nothing and of a cas that was judged and failed, the one the whole store had when
-   * the state was looked at, never that of the version found, which is `mod`. Optional.
+   * The store's revision, an integer from 0. For a write that changed something, the revision it created. For
+   * a get, a delete of nothing or a failed comparison, the revision of the whole store at the time of the
+   * read (not the key's, which is `mod`). Optional.
    */
   readonly rev?: number;
-  /** Of what was found by a get, or by a cas that failed: its own revision (modRevision). Optional. */
+  /** The modRevision of the value found by a get or a failed cas. Optional. */
   readonly mod?: number;
-  /** Version of the key after a put or cas with `ok`, or as it was found; 0: absent. From 0; optional. */
+  /** The key's version after an `ok` put or cas, or as it was read; 0 if absent. Optional. */
   readonly ver?: number;
   /**
-   * Keys deleted by a delete with `ok`: 0 .. the number of its keys. Optional; without it nobody knows
-   * whether `rev` is its own.
+   * The number of keys removed by an `ok` delete, from 0 to its number of keys. Optional; without it, the
+   * checkers cannot assume that the delete created `rev`.
    */
   readonly n?: number;
 }
 
 /** One operation of one client. Other fields of a line are ignored. */
 export interface HistoryOperation {
-  /** The client, not empty: one thread of control that does one thing at a time. */
+  /** A non-empty client name. A client runs one operation at a time. */
   readonly c: string;
   readonly op: HistoryKind;
-  /**
-   * The key. Of a txn, and of a delete of several keys, the line holds a list of them all; here they are
-   * joined by commas.
-   */
+  /** The key. For a txn or a multi-key delete the file has a list, which is joined with commas here. */
   readonly k: string;
-  /** Only where the line has a list: its keys, each once in a delete. */
+  /** The keys, if the file has a list. A delete lists each key once. */
   readonly keys?: readonly string[];
-  /** Of a put: the value written. Of a cas too, or null: the key is deleted. Required there, only there. */
+  /**
+   * The value written by a put or cas; null for a cas that deletes. Required for those, not allowed
+   * elsewhere.
+   */
   readonly v?: string | null;
-  /** Of a cas: the value that must be there, null: the key must be absent. Required there, only there. */
+  /**
+   * The value that a cas expects; null if the key must be absent. Required for a cas, not allowed elsewhere.
+   */
   readonly exp?: string | null;
-  /** Of a txn, in order, each on one of its keys; optional. */
+  /** The steps of a txn in order, each on one of its keys. Optional. */
   readonly steps?: readonly HistoryStep[];
-  /** When the client asked: nanoseconds on a clock that all clients of the file share, 0 .. 2^53-1. */
+  /** The call time in nanoseconds, 0 .. 2^53-1, on a clock shared by all clients in the file. */
   readonly call: number;
   /**
-   * When the client had the answer, not before `call`. null only with `unknown`: it never heard again, and
-   * does nothing more under this name. After an `unknown` with a time it may go on from then.
+   * The return time, not before `call`. May be null only for an `unknown` outcome: the call never returned,
+   * and the client has no later operations. After an `unknown` with a return time the client may continue.
    */
   readonly ret: number | null;
   readonly out: HistoryOutcome;
 }
 
-/** More operations in one file are refused. */
+/** The maximum number of operations in one file. */
 export const historyOperationsMax = 5_000_000;
 
 const kinds: readonly HistoryKind[] = ['get', 'put', 'delete', 'cas', 'txn'];
@@ -91,9 +97,9 @@ type Keys = Pick<HistoryOperation, 'k' | 'keys'>;
 type Steps = Pick<HistoryOperation, 'steps'>;
 
 /**
- * The operations of a file, in its order, which need not be that of time. Empty lines are skipped. Throws
- * INVALID_ARGUMENT with line, field and reason at the first line that is not a sound operation, and with both
- * lines when two operations of one client overlap.
+ * Parses a history file. Operations are returned in file order, which need not be time order, and empty lines
+ * are skipped. Throws INVALID_ARGUMENT with the line, field and reason for the first invalid operation, or
+ * with both lines if two operations of one client overlap.
  */
 export function parseHistory(text: string): HistoryOperation[] {
   const operations: HistoryOperation[] = [];
@@ -117,7 +123,7 @@ export function parseHistory(text: string): HistoryOperation[] {
   return operations;
 }
 
-/** The operations as a file that `parseHistory` reads back as they are. */
+/** Serializes operations in the format that `parseHistory` reads. */
 export function formatHistory(operations: Iterable<HistoryOperation>): string {
   const lines: string[] = [];
   for (const { c, op, k, keys, v, exp, steps, call, ret, out } of operations) {
@@ -129,7 +135,7 @@ export function formatHistory(operations: Iterable<HistoryOperation>): string {
   return lines.join('');
 }
 
-/** An operation in words, for explanations. */
+/** Formats an operation for messages. */
 export function describeHistoryOperation(operation: HistoryOperation): string {
   const { c, op, k, keys, v, exp, steps, call, ret, out } = operation;
   const named = keys === undefined ? quote(k) : quoteList(keys);
@@ -145,18 +151,18 @@ export function describeHistoryOperation(operation: HistoryOperation): string {
   return `${c}: ${op} ${what}${written}${condition} -> ${answer} (${times})`;
 }
 
-/** Some keys for people. */
+/** Formats the first few keys for messages. */
 function quoteList(keys: readonly string[]): string {
   const more = keys.length > 4 ? `, ${keys.length - 4} more` : '';
   return `[${keys.slice(0, 4).map(quote).join(', ')}${more}]`;
 }
 
-/** A key or value for people: as JSON has it, long ones cut. */
+/** Formats a key or value as a JSON string, truncating long ones. */
 export function quote(text: string): string {
   return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
 }
 
-/** Reads one line after the other, and knows which one it is at. */
+/** Parses lines and tracks the line number for errors. */
 class LineReader {
   /** Counted from 1. */
   line = 0;
@@ -312,7 +318,7 @@ class LineReader {
     return found ?? this.fail(field, `is ${describe(value)}, not one of ${names.join(', ')}`);
   }
 
-  /** null is as good as absent: many programs write fields they have no value for. */
+  /** Treats null as absent, because many programs write null for unset fields. */
   private absent(value: unknown, field: string, owner: string): void {
     if (value === undefined || value === null) return;
     this.fail(field, `is ${describe(value)}, but a ${owner} has none`);
@@ -326,7 +332,7 @@ function describe(value: unknown): string {
   return text.length > 40 ? `${text.slice(0, 40)}…` : text;
 }
 
-/** A client does one thing at a time, and nothing more after an operation that never returned. */
+/** Checks that a client's operations do not overlap, and that none follows one that never returned. */
 function checkOverlaps(operations: readonly HistoryOperation[], lines: readonly number[]): void {
   const order = operations
     .map((_, i) => i)

@@ -1,6 +1,5 @@
-// What clients asked and what they were told, with times: the evidence for the checkers of the store's
-// promises. A record is made before a request leaves the client and completed at most once. Keys and values
-// are text here.
+// Records client requests and responses with their times, as input for the checkers. A record is created
+// before the request is sent and completed at most once. Keys and values are strings here.
 
 import { assertNever } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
@@ -9,8 +8,8 @@ import { describeStep, type HistoryStep, isWriting } from './steps.js';
 
 export type OperationCall =
   /**
-   * `condition`: the modRevision that the key must have; 0: it must not exist. Values are unique in a run.
-   * `twin`: a second key that gets the same value by the same transaction, and is written in no other way.
+   * `condition` is the required modRevision, or 0 if the key must not exist. Values are unique in a run.
+   * `twin` is a second key that gets the same value in the same transaction, and is never written otherwise.
    */
   | {
       readonly kind: 'put';
@@ -30,8 +29,8 @@ export type OperationCall =
       readonly consistency?: Consistency;
     }
   /**
-   * Each key in one step. `readsFirst`: the client reads all keys at one revision, and writes what it makes
-   * of them unless one has changed since, as `transact` does; else the cluster does the steps.
+   * Each key appears in one step. With `readsFirst` the client works like `transact`: it reads all keys at
+   * one revision and writes only if none has changed. Otherwise the cluster executes the steps.
    */
   | { readonly kind: 'transaction'; readonly steps: readonly HistoryStep[]; readonly readsFirst: boolean };
 
@@ -51,18 +50,18 @@ export type OperationResult =
       /** Keys deleted. */
       readonly count: number;
       /**
-       * Of a transaction: the key before it and the twin after it, or the key that did not meet the
-       * condition; null where there was none. Absent when history was compacted before that was told.
+       * For a twin put: the key before the write and the twin after it, or the key that failed the condition
+       * (null if absent). Omitted if history was compacted before the response was built.
        */
       readonly found?: readonly (RecordSeen | null)[];
     }
   | { readonly kind: 'read'; readonly revision: number; readonly records: readonly RecordSeen[] }
   | {
       readonly kind: 'transacted';
-      /** CONFLICT: something had changed, or was there already; it wrote nothing. */
+      /** CONFLICT means that a key had changed or already existed, and nothing was written. */
       readonly code: 'OK' | 'CONFLICT';
       readonly revision: number;
-      /** What took place, with all that was read. */
+      /** The executed steps, with the values read. */
       readonly steps: readonly HistoryStep[];
     }
   | { readonly kind: 'failed'; readonly code: string; readonly outcome: Outcome };
@@ -72,7 +71,7 @@ export interface OperationRecord {
   readonly call: OperationCall;
   /** Microseconds of virtual time. */
   readonly calledUs: number;
-  /** The time that the caller gave it, and that for which its process was stopped meanwhile. */
+  /** The caller's timeout, plus any time for which its process was paused. */
   timeoutMs: number;
   returnedUs: number | undefined;
   result: OperationResult | undefined;
@@ -88,26 +87,26 @@ export class History {
     return operation;
   }
 
-  /** Operations that have a result that is not a failure. */
+  /** The number of operations that completed without an error. */
   get succeededCount(): number {
     return this.operations.filter(({ result }) => result !== undefined && result.kind !== 'failed').length;
   }
 }
 
-/** Whether the operation made a revision of its own. */
+/** Whether the operation created a revision. */
 export function tookEffect({ call, result }: OperationRecord): boolean {
   if (result?.kind === 'transacted') return result.steps.some(({ op }) => isWriting(op));
   if (result?.kind !== 'written' || result.code !== 'OK') return false;
   return call.kind === 'put' || result.count > 0;
 }
 
-/** Whether the answer may be older than the newest state, by what was asked for. */
+/** Whether the requested consistency level allows a stale read. */
 export function mayBeOld({ call }: OperationRecord): boolean {
   const level = 'consistency' in call ? call.consistency?.kind : undefined;
   return level === 'serializable' || level === 'bounded';
 }
 
-/** In words, for violations and traces. */
+/** Formats an operation for violations and traces. */
 export function describeOperation({ client, call, result }: OperationRecord): string {
   if (call.kind === 'transaction') {
     const way = call.readsFirst ? 'read, then write' : 'transaction';

@@ -1,6 +1,6 @@
-// What transactions do to values that only grow: lists, sets and counters. What is read of them tells which
-// writes came before, so that an order of all transactions can be looked for without knowing the store. In a
-// history file they are the `steps` of a txn.
+// Defines transaction steps on grow-only lists, sets and counters (the `steps` of a txn in a history file).
+// Reading such a value reveals which writes preceded the read, so transactions can be ordered without knowing
+// the store's internals.
 
 import { assertNever } from '../../base/assert.js';
 
@@ -8,15 +8,15 @@ import { assertNever } from '../../base/assert.js';
 export type HistoryStep =
   /** Adds an element at the end of a list. Elements are unique in a file. */
   | { readonly op: 'append'; readonly k: string; readonly v: string }
-  /** The list as the steps before left it; without `v` nobody was told. */
+  /** Reads the list, including the effect of earlier steps. `v` is absent if no result was received. */
   | { readonly op: 'list'; readonly k: string; readonly v?: readonly string[] }
-  /** Adds a member to a set, in which it was not. Members are unique in a file. */
+  /** Adds a new member to a set. Members are unique in a file. */
   | { readonly op: 'add'; readonly k: string; readonly v: string }
-  /** As `list`, of a set, in any order. */
+  /** Reads a set, like `list`. The order of members is irrelevant. */
   | { readonly op: 'set'; readonly k: string; readonly v?: readonly string[] }
   /** Adds one to a counter. */
   | { readonly op: 'increment'; readonly k: string }
-  /** As `list`, of a counter; 0 for one that does not exist. */
+  /** Reads a counter, like `list`. A missing counter reads as 0. */
   | { readonly op: 'number'; readonly k: string; readonly v?: number };
 
 export type StepKind = HistoryStep['op'];
@@ -36,7 +36,7 @@ export function isWriting(kind: StepKind): boolean {
   return kind === 'append' || kind === 'add' || kind === 'increment';
 }
 
-/** In words, for explanations. */
+/** Formats a step for messages. */
 export function describeStep(step: HistoryStep): string {
   const key = JSON.stringify(step.k);
   switch (step.op) {
@@ -56,7 +56,7 @@ export function describeStep(step: HistoryStep): string {
   }
 }
 
-/** Elements shown of a long list: the last ones are those that matter. */
+/** Only the end of a long list is shown, because the latest elements matter most. */
 const elementsShownMax = 8;
 
 function describeElements(elements: readonly string[]): string {

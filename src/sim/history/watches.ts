@@ -1,5 +1,5 @@
-// What watches gave their readers: the evidence for the checker of their promises. A watch may outlive the
-// process that reads it; what one process was given is a life. Keys and values are text here.
+// Records what watches delivered, as input for the watch checker. A watch can resume in a new process; each
+// `WatchLife` covers one process. Keys and values are strings here.
 
 import type { Revision } from '../../kv/commands.js';
 import type { WatchPosition } from '../../client/options.js';
@@ -20,24 +20,24 @@ export interface BatchSeen extends Pick<WatchBatch, 'kind' | 'revision' | 'more'
 }
 
 export type WatchNote =
-  /** Everything behind the revision follows. */
+  /** The watch started, and will deliver everything after this revision. */
   | { readonly kind: 'began'; readonly revision: Revision }
-  /** `compactedRevision`: the newest that any node had applied when it arrived. */
+  /** `compactedRevision` is the highest compaction that any node had applied when the batch arrived. */
   | { readonly kind: 'batch'; readonly batch: BatchSeen; readonly compactedRevision: Revision }
-  /** The status says that everything through the revision has arrived. */
+  /** The watch's status reported that everything through this revision has arrived. */
   | { readonly kind: 'mark'; readonly revision: Revision }
-  /** The client took what a node said for a fault of that node, and left it. */
+  /** The client rejected a node's message as invalid and left that node. */
   | { readonly kind: 'refused'; readonly message: string }
   | { readonly kind: 'ended'; readonly code: string };
 
 export interface WatchLife {
   /** Microseconds of virtual time. */
   readonly openedUs: number;
-  /** Behind which it was to go on; `undefined`: where the watch begins is the node's to say. */
+  /** The position to resume after; `undefined` if the node chooses the start. */
   readonly place: WatchPosition | undefined;
-  /** In the order in which it came. */
+  /** In arrival order. */
   readonly notes: WatchNote[];
-  /** Batches that were read; those after them were lost with the process. */
+  /** The number of batches read. Later ones were lost with the process. */
   readCount: number;
 }
 

@@ -1,13 +1,13 @@
-// Who has to come to rest at the end of a run, and what stays wrong for ever elsewhere. Drawn so that the
-// core can do it: it is a majority, and nobody outside it is needed. Which shapes are left out, because no
-// promise covers them, is listed in ../README.md.
+// Chooses the core: the majority of nodes that is healed at the end of a run and must converge without the
+// others, which stay faulty. ../README.md lists the cases that no guarantee covers and that are never
+// generated.
 
 import type { Prng } from '../../base/prng.js';
 import { damagedBy, goneBy } from './fault-atlas.js';
 import type { Aftermath, CorePlan, Fault } from './faults.js';
 import { crown } from './dramas.js';
 
-/** `stuck` more often than the others: it matters only where that node led, which is seldom. */
+/** `stuck` is weighted higher because it matters only in the rare case that the node was the leader. */
 const aftermaths: readonly Aftermath[] = [
   'dead',
   'cut',
@@ -20,7 +20,7 @@ const aftermaths: readonly Aftermath[] = [
   'stuck',
 ];
 
-/** Faults by which whoever is to stay wrong for ever is likely to lead when the others heal. */
+/** Adds faults that make the permanently faulty node likely to be the leader when the others heal. */
 export function crownBeforeHealing(random: Prng, safetyMs: number, nodes: number, core: CorePlan): Fault[] {
   const [left, ...more] = core.others;
   if (left === undefined || more.length > 0 || left.state === 'dead' || left.state === 'sick') return [];
@@ -28,10 +28,10 @@ export function crownBeforeHealing(random: Prng, safetyMs: number, nodes: number
   return crown(nodes, left.node, safetyMs - 2_200, 1_700);
 }
 
-/** `undefined`: everything heals. */
+/** Returns `undefined` if every node heals. */
 export function planCore(random: Prng, nodes: number, faults: readonly Fault[]): CorePlan | undefined {
   const gone = goneBy(faults);
-  // Who refills itself needs an answer from every other member.
+  // A member that repairs itself needs a response from every other member.
   const left = new Set<number>(gone);
   const majority = Math.floor(nodes / 2) + 1;
   const mayLose = damagedBy(faults).length === 0 && nodes > majority && random.chance(0.5);

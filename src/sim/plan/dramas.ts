@@ -1,5 +1,5 @@
-// Faults whose times belong together: a thing that goes wrong while another one does, which faults drawn one
-// by one meet too seldom. Each is the story of a bug that some system had. Pure.
+// Generates compound faults: correlated faults that independent random draws would rarely combine. Each
+// reproduces the scenario of a bug in a real system. Pure.
 
 import type { Prng } from '../../base/prng.js';
 import { theLeader, type Fault } from './faults.js';
@@ -11,10 +11,10 @@ import type { EntryFate } from '../world/disk/folders.js';
 export interface FaultScope {
   readonly safetyMs: number;
   readonly peerMode: LinkMode;
-  /** Names of hosts. */
+  /** Host names. */
   readonly nodes: readonly string[];
   readonly clients: readonly string[];
-  /** Only these families; drawn when absent. */
+  /** The fault families to use; random if absent. */
   readonly families?: readonly string[];
 }
 
@@ -22,8 +22,8 @@ const unsyncedFates: readonly UnsyncedFate[] = ['none', 'prefix', 'subset', 'sub
 const entryFates: readonly EntryFate[] = ['none', 'prefix', 'subset', 'all'];
 
 /**
- * One leader after the other is cut off from the others as soon as it has begun, while the one before comes
- * back with what it wrote alone; now and then its disk still has all of that under way.
+ * Isolates each new leader soon after its election, while the previous one returns with uncommitted entries.
+ * Sometimes those entries are still being written to its disk.
  */
 export function succession(random: Prng, scope: FaultScope, atMs: number): Fault[] {
   const faults: Fault[] = [];
@@ -43,7 +43,7 @@ export function succession(random: Prng, scope: FaultScope, atMs: number): Fault
   return faults;
 }
 
-/** While it becomes a member, and in its next starts, every machine loses power: what was durable by then? */
+/** Cuts power to every machine during bootstrap and during its next starts, to test what was durable. */
 export function births(random: Prng, scope: FaultScope): Fault[] {
   return scope.nodes.map((_, node) => ({
     ...crash(
@@ -76,15 +76,15 @@ export function blackout(random: Prng, scope: FaultScope): Fault[] {
 }
 
 /**
- * A node is killed, often just before a sync, starts on what the page cache kept, and loses power before it
- * has written much.
+ * Kills a node, often just before a sync. It restarts from the page cache and loses power before writing
+ * much.
  */
 export function killsThenPower(random: Prng, { safetyMs, nodes }: FaultScope): Fault[] {
   return Array.from({ length: Math.ceil(safetyMs / 4_000) }, () => ({
     kind: 'crash',
     atMs: random.integer(2_000, Math.max(2_000, safetyMs - 3_000)),
     node: random.integer(0, nodes.length - 1),
-    // So soon that the others find it again before it has synced for want of anything else to do.
+    // Short enough that peers reconnect before the idle node syncs.
     downMs: random.pick([1, 5, 20]),
     machine: 'kill',
     unsynced: 'none',
@@ -95,7 +95,7 @@ export function killsThenPower(random: Prng, { safetyMs, nodes }: FaultScope): F
   }));
 }
 
-/** All but one sleep, and what they hear first is how that one asks for their votes: it is likely to lead. */
+/** Makes `node` the likely leader: all others are paused, and see its vote request first when they resume. */
 export function crown(nodes: number, node: number, atMs: number, forMs: number): Fault[] {
   return Array.from({ length: nodes }, (_, other) => other)
     .filter((other) => other !== node)
@@ -122,7 +122,7 @@ export function crash(
   };
 }
 
-/** The position of any node, or of the leader. */
+/** Picks a random node's index, or the placeholder for the leader. */
 export function target(random: Prng, nodes: readonly string[]): number {
   return random.chance(0.3) ? theLeader.position : random.integer(0, nodes.length - 1);
 }

@@ -1,5 +1,5 @@
-// Draws the plan of a seed. Everything that is random about a run is drawn here and in what it calls; running
-// the plan draws nothing more but stateless rolls with the same seed.
+// Generates the plan for a seed. All random choices about a run are made here; running the plan uses only
+// stateless rolls derived from the same seed.
 
 import { Prng } from '../../base/prng.js';
 import { crownBeforeHealing, planCore } from './core.js';
@@ -18,23 +18,28 @@ import type { LinkMode } from '../world/network/connection.js';
 import type { DiskTimes } from '../world/disk/disk.js';
 
 export interface PlanOptions {
-  /** Drawn when absent: mostly 20 s, some of 60 s and 300 s. */
+  /**
+   * The length of the fault phase in virtual milliseconds. Default: usually 20 s, sometimes 60 s or 300 s.
+   */
   readonly safetyMs?: number;
   readonly healMs?: number;
-  /** How many machines, 1 to 7; drawn when absent. */
+  /** The number of machines, 1 to 7. Default: random. */
   readonly nodes?: number;
-  /** Families of faults, each of `familyNames`; drawn when absent. May be empty: nothing goes wrong. */
+  /** The fault families to use, from `familyNames`; empty for no faults. Default: random. */
   readonly families?: readonly string[];
-  /** The run gets this deliberate shape, one of `shapeNames`; drawn when absent. Not with the others. */
+  /**
+   * A scripted scenario from `shapeNames`. Default: random. Do not combine it with `safetyMs`, `nodes` or
+   * `families`.
+   */
   readonly shape?: string;
 }
 
-/** A run is over at rest. Three members of seven that are rebuilt by chunks of 4 KiB take longest. */
+/** A run ends early once it converges. The slowest case rebuilds three of seven members in 4 KiB chunks. */
 const defaultHealMs = 120_000;
-/** In a shorter run nobody leads before the others sleep. */
+/** In a shorter run no leader is elected before the other nodes are paused. */
 const crownedSafetyMsMin = 5_000;
 
-/** Draws the plan of a seed. The same seed and options give the same plan. */
+/** Generates the plan for a seed. The same seed and options give the same plan. */
 export function planOf(seed: number, options: PlanOptions = {}): Plan {
   const plan = withTransactions(new Prng(seed ^ 0xffffffff), drawPlan(seed, options));
   if (!isFree(options)) return plan;
@@ -46,7 +51,7 @@ export function planOf(seed: number, options: PlanOptions = {}): Plan {
   return withEarlyElections(new Prng(seed ^ 0xe0225132), certified);
 }
 
-/** Nothing was asked for: whatever there is may be drawn. */
+/** Whether the options leave the plan unconstrained, so that any feature may be added. */
 function isFree({ families, safetyMs, nodes }: PlanOptions): boolean {
   return families === undefined && safetyMs === undefined && nodes === undefined;
 }
@@ -123,8 +128,8 @@ function planDisk(random: Prng): DiskTimes {
 }
 
 /**
- * Three and five are what is run; one has nobody to lean on, seven has the most ways to disagree, and half of
- * an even number is no majority.
+ * Three and five nodes are the usual sizes. One has no redundancy, seven has the most ways to disagree, and
+ * even sizes test that half is not a majority.
  */
 const clusterSizes: readonly number[] = [
   ...[1, 2, 4, 4, 7, 7],
@@ -146,7 +151,7 @@ function planMachines(random: Prng, nodes: number | undefined, nodesMin: number)
   }));
 }
 
-/** Each knob is turned in some seeds only, so that the ordinary configuration is run too. */
+/** Each setting is varied in only some seeds, so that the default configuration is tested too. */
 function planKnobs(random: Prng): Knobs {
   const turned = <T>(ordinary: T, rare: readonly T[]): T =>
     random.chance(0.5) ? ordinary : random.pick(rare);
@@ -162,7 +167,7 @@ function planKnobs(random: Prng): Knobs {
     groupBytesMax: turned(2_097_152, [1_000]),
     groupIntervalMs: turned(100, [1, 1_000, 1_000]),
     sliceMs: 2,
-    // Small enough that members are left behind and need snapshots, of more than one chunk.
+    // Small enough that lagging members need snapshots of several chunks.
     snapshotLogEntriesMax: turned(100_000, [10, 10, 100]),
     snapshotLogBytesMax: turned(268_435_456, [200_000]),
     snapshotChunkBytes: turned(204_800, [4_096]),

@@ -1,7 +1,8 @@
-// What goes wrong in a run. Each seed picks two to five families of faults out of all ("swarm": leaving some
-// out finds more than always using all), some seeds one, none or every one, each with its own intensity. All
-// faults end by the end of the safety phase, but those that the core's others keep; any number of nodes may
-// be down at once, since what must hold without a majority is that nothing is lost.
+// Generates a run's faults. Most seeds pick two to five fault families, each with its own intensity; some
+// pick none, one or all (swarm testing: omitting families finds more bugs than always using all).
+//
+// Faults end with the safety phase, except on nodes outside the core. Any number of nodes may be down at
+// once, because no data may be lost even without a majority.
 
 import type { Prng } from '../../base/prng.js';
 import { damageSwitchedOn, drawVictims } from './fault-atlas.js';
@@ -22,7 +23,7 @@ import {
 } from './topologies.js';
 import type { LinkMode } from '../world/network/connection.js';
 
-/** Draws what begins at `atMs` and is over by `endMs`; nothing when it has no meaning in this cluster. */
+/** Generates faults between `atMs` and `endMs`; none if the family does not apply to this cluster. */
 type Family = (random: Prng, scope: FaultScope, atMs: number, endMs: number) => readonly Fault[];
 
 const networkFamilies: Readonly<Record<string, Family>> = {
@@ -55,7 +56,7 @@ const networkFamilies: Readonly<Record<string, Family>> = {
   },
   flapping: (random, scope, atMs, untilMs) => {
     const shape = random.pick([isolate(random.pick(scope.nodes), scope.nodes), oneWay(random, scope.nodes)]);
-    // Near the election timeout: a leader is lost as soon as it is found.
+    // Close to the election timeout, so that a leader is lost soon after it is elected.
     const periodMs = random.pick([200, 500, 900, 2_000]);
     const shutMs = Math.ceil(periodMs * random.pick([0.3, 0.5, 0.8]));
     return [{ kind: 'flap', atMs, untilMs, ways: shape, periodMs, shutMs }];
@@ -123,7 +124,7 @@ const processFamilies: Readonly<Record<string, Family>> = {
     },
   ],
   clientPause: (random, { clients, safetyMs }, atMs, endMs) => {
-    // In long runs beyond the life of a session, which ends meanwhile.
+    // In long runs, pause for longer than the session TTL so that the session expires.
     const forMs = safetyMs > 150_000 && random.chance(0.5) ? 75_000 : endMs - atMs;
     const client = random.integer(0, clients.length - 1);
     return [{ kind: 'pauseClient', atMs, client, forMs: Math.min(forMs, safetyMs - atMs) }];
@@ -191,7 +192,7 @@ const diskFamilies: Readonly<Record<string, Family>> = {
   ],
 };
 
-/** Families whose faults are damage: drawn once for a run, since the atlas bounds whom they hit. */
+/** The corruption families. They are generated once per run, because fault-atlas.ts limits their victims. */
 const damageFamilies: Readonly<Record<string, readonly DamageKind[]>> = {
   rot: ['bitFlip', 'misdirected'],
   storeRot: ['storeOpen', 'storeValue'],
@@ -200,7 +201,7 @@ const damageFamilies: Readonly<Record<string, readonly DamageKind[]>> = {
 
 const lastingFamilies = { ...networkFamilies, ...processFamilies, ...diskFamilies };
 
-/** All families by name; those of damage that is switched off are not among them. */
+/** The names of all families, except corruption families that are disabled. */
 export const familyNames: readonly string[] = [
   ...Object.keys(lastingFamilies),
   ...Object.keys(damageFamilies).filter((name) => kindsOf(name).length > 0),
@@ -208,11 +209,11 @@ export const familyNames: readonly string[] = [
   'rollback',
 ];
 
-/** Draws the families of a run and their faults, by ascending time. */
+/** Picks a run's families and generates their faults, sorted by time. */
 export function planFaults(random: Prng, scope: FaultScope): { families: string[]; faults: Fault[] } {
   const chosen = [...(scope.families ?? drawFamilies(random))];
   const faults: Fault[] = [];
-  // In some runs faults begin at once and meet the forming of the cluster.
+  // In some runs faults start immediately, and so hit the bootstrap.
   const beginMs = random.chance(0.3) ? 0 : 1_200;
   for (const name of chosen) {
     const family = lastingFamilies[name];
@@ -226,7 +227,7 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
       const endMs = Math.min(scope.safetyMs, atMs + lengthMs);
       const drawn = family(random, scope, atMs, endMs).filter(hasEffect);
       faults.push(...drawn);
-      // Each needs a leader to begin with.
+      // Each round needs a leader to start with.
       if (name === 'succession') atMs = Math.max(atMs, ...drawn.map((fault) => fault.atMs + 2_000));
     }
     if (name === 'power' && random.chance(0.5)) faults.push(...blackout(random, scope));
@@ -240,17 +241,20 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
 function drawFamilies(random: Prng): string[] {
   const lot = random.fraction();
   const remaining = [...familyNames];
-  // None: what a healthy cluster must not do either; all: what only many together bring about.
+  // No family tests the healthy cluster; all families test interactions between many faults.
   const count = lot < 0.04 ? 0 : lot < 0.15 ? 1 : lot < 0.22 ? remaining.length : random.integer(2, 5);
   const drawn: string[] = [];
   while (drawn.length < count) drawn.push(...remaining.splice(random.integer(0, remaining.length - 1), 1));
   return drawn;
 }
 
-/** Nobody has anything to lose before. */
+/** Before this time the nodes have no data to lose. */
 const damageFromMs = 2_500;
 
-/** What hits a minority only. One family of damage in a run: their outcomes do not go together. */
+/**
+ * Generates corruption on a minority of nodes. A run uses one such family, because their expected outcomes
+ * conflict.
+ */
 function damages(random: Prng, scope: FaultScope, chosen: readonly string[]): Fault[] {
   const { safetyMs, nodes } = scope;
   const victims = drawVictims(random, nodes.length);
@@ -269,7 +273,7 @@ function damages(random: Prng, scope: FaultScope, chosen: readonly string[]): Fa
       const damage = random.pick(kindsOf(name));
       const atMs = moment();
       const downMs = random.integer(100, 2_000);
-      // The newest is what the store has not yet written.
+      // Prefer the newest log entries, which the store does not have yet.
       const position = random.chance(0.6) ? 1 - random.fraction() / 30 : random.fraction();
       const fault: Fault = { kind: 'damage', atMs, node, downMs, damage, position };
       const again = { ...crash(random, scope, atMs, atMs + 400, 'power', random.integer(1, 25)), node };
@@ -282,7 +286,7 @@ function kindsOf(family: string): DamageKind[] {
   return (damageFamilies[family] ?? []).filter((kind) => damageSwitchedOn.includes(kind));
 }
 
-/** A cut of no way at all, as shapes of small clusters may be, is none. */
+/** A topology on a small cluster may cut no route at all. */
 function hasEffect(fault: Fault): boolean {
   return !('ways' in fault) || fault.ways === undefined || fault.ways.length > 0;
 }

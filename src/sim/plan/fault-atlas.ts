@@ -1,18 +1,13 @@
-// What a run may do to disks beyond what crashes do, so that what is demanded afterwards can be demanded.
-// Damage hits one minority of the machines, the same for the whole run: every committed entry then keeps a
-// clean copy on a majority of the machines less those, which is one copy at least. A cluster of one gets
-// crashes only: nobody could give it back what is damaged. Which promises hold in which run is listed in
-// ../README.md.
+// Limits disk corruption to what the cluster can survive. One fixed minority of machines is corrupted per
+// run, so every committed entry, being on a majority, keeps at least one clean copy. A single-node cluster
+// only crashes, since it has no peer to repair from. ../README.md lists the guarantees for each kind of run.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Prng } from '../../base/prng.js';
 import { ruleOf, type Harm } from './fault-rules.js';
 import type { DamageKind, Fault } from './faults.js';
 
-/**
- * The kinds that runs may have. A kind is here once the product promises its outcome; the simulator carries
- * out all of them.
- */
+/** The corruption kinds that generated plans may use: those for which kvorum guarantees an outcome. */
 export const damageSwitchedOn: readonly DamageKind[] = [
   'bitFlip',
   'misdirected',
@@ -22,12 +17,12 @@ export const damageSwitchedOn: readonly DamageKind[] = [
   'wipe',
 ];
 
-/** How many machines of a cluster may be damaged in one run. */
+/** The maximum number of machines that one run may corrupt. */
 export function damagedMax(nodes: number): number {
   return Math.floor((nodes - 1) / 2);
 }
 
-/** Whom damage may hit in this run: none to a minority, ascending. */
+/** Picks the machines that may be corrupted: at most a minority, ascending. */
 export function drawVictims(random: Prng, nodes: number): number[] {
   const count = random.integer(Math.min(1, damagedMax(nodes)), damagedMax(nodes));
   const victims = new Set<number>();
@@ -35,12 +30,12 @@ export function drawVictims(random: Prng, nodes: number): number[] {
   return [...victims].sort((a, b) => a - b);
 }
 
-/** The machines that faults damage, ascending. */
+/** The machines that the faults corrupt, ascending. */
 export function damagedBy(faults: readonly Fault[]): number[] {
   return hitBy(faults, (harm) => harm === 'recovers' || harm === 'stops');
 }
 
-/** The machines that faults leave without their identity: they are gone for the rest of the run. */
+/** The machines that lose their identity and stay down for the rest of the run. */
 export function goneBy(faults: readonly Fault[]): number[] {
   return hitBy(faults, (harm) => harm === 'stops');
 }
@@ -52,7 +47,7 @@ function hitBy(faults: readonly Fault[], isMeant: (harm: Harm) => boolean): numb
   return [...new Set(nodes)].sort((a, b) => a - b);
 }
 
-/** Throws INVALID_ARGUMENT when faults damage more than can be survived, naming what. */
+/** Throws INVALID_ARGUMENT if the faults corrupt more than the cluster can survive. */
 export function checkAtlas(nodes: number, faults: readonly Fault[]): void {
   const damaged = damagedBy(faults);
   const max = damagedMax(nodes);
@@ -62,7 +57,7 @@ export function checkAtlas(nodes: number, faults: readonly Fault[]): void {
       'damage fewer, or take more machines';
     throw new KvorumError('INVALID_ARGUMENT', message);
   }
-  // Who refills itself has to hear from every other member first, and one that is gone never answers.
+  // A repair needs a response from every other member, and a wiped member never responds.
   const gone = goneBy(faults);
   if (gone.length > 0 && gone.length < damaged.length) {
     const message = 'the plan wipes one machine and damages another: one of the two in one plan';

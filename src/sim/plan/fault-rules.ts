@@ -1,7 +1,6 @@
-// What there is to know of each kind of fault, in one place: its words, its fields in a plan file, what ends
-// it, what makes it plainer and what it does to a disk. A fault that is added to the world does not compile
-// before it stands here, and before the fault driver knows how to carry it out; what draws none of it is
-// found by a test. Must never name a machine or run anything.
+// One table of metadata for every fault kind: its description, its plan file fields, how it ends, how it can
+// be shrunk and how it harms a disk. A new kind does not compile until it is listed here and in the fault
+// driver, and a test fails if no generator produces it. This file holds data only.
 
 import {
   boolean,
@@ -34,11 +33,11 @@ import type {
   MemberRequest,
 } from './faults.js';
 
-/** How a machine goes on after damage. */
+/** The expected behaviour of a machine after corruption. */
 export type DamageOutcome =
-  /** It starts, notices, and refills itself from the others; it is as good as new in the healed phase. */
+  /** It detects the corruption, repairs itself from its peers and is fully functional in the healed phase. */
   | 'recovers'
-  /** It must stop with IDENTITY and never vote again; the others go on without it. */
+  /** It must stop with IDENTITY and never vote again. The others continue without it. */
   | 'stops';
 
 export const damageOutcomes: Readonly<Record<DamageKind, DamageOutcome>> = {
@@ -54,19 +53,19 @@ export const damageOutcomes: Readonly<Record<DamageKind, DamageOutcome>> = {
 export type Harm =
   | 'none'
   | DamageOutcome
-  /** Beyond what the atlas bounds: acknowledged writes may be lost, and less is promised of the run. */
+  /** More than the cluster tolerates: acknowledged writes may be lost, and fewer invariants are checked. */
   | 'loses';
 
 interface FaultRule<F extends Fault> {
-  /** For people. */
+  /** A description for the coverage report. */
   readonly words: string;
   /** Its fields in a plan file, besides `kind`. */
   readonly fields: Omit<FieldChecks<F>, 'kind'>;
-  /** The field with the time at which it ends; `none`: it lasts for a length, or has no end. */
+  /** The field that holds its end time; `none` if it has a duration or no end. */
   readonly end: Extract<keyof F, 'untilMs' | 'backAtMs'> | 'none';
-  /** Whether it is sound with an earlier end; otherwise it is left out where a run ends before it. */
+  /** Whether the end may be moved earlier. If not, the fault is dropped when the run is cut short. */
   readonly mayEndEarly: boolean;
-  /** Fields with a length of time: less of it is plainer. */
+  /** The duration fields, which the shrinker may reduce. */
   readonly lengths: readonly Extract<keyof F, 'forMs' | 'downMs'>[];
   harm(fault: F): Harm;
 }
@@ -106,9 +105,9 @@ const crashes = {
 };
 
 const none = (): Harm => 'none';
-/** It is over at once, or lasts for a length of time. */
+/** A fault that is instantaneous or has a duration. */
 const short = { end: 'none', mayEndEarly: false, harm: none } as const;
-/** It is on until `untilMs`, or until the run ends before that. */
+/** A fault that lasts until `untilMs` or the end of the run. */
 const until = { end: 'untilMs', mayEndEarly: true, lengths: [], harm: none } as const;
 
 export const faultRules = {
@@ -123,7 +122,7 @@ export const faultRules = {
   reset: { words: 'links break', fields: { atMs: time, ways }, ...short, lengths: [] },
   wrongTerm: {
     words: 'a term is wrong by one bit',
-    // From `termJumpMax` on, and within what a number holds.
+    // At least `termJumpMax`, and still a safe integer.
     fields: { atMs: time, ways, bit: integerFrom(20, 52) },
     ...short,
     lengths: [],
@@ -272,7 +271,7 @@ export const faultKinds = Object.keys(faultRules) as readonly Fault['kind'][];
 
 const ruleOfKind: { readonly [K in Fault['kind']]: FaultRule<FaultOf<K>> } = faultRules;
 
-/** As the rules of one kind, for whoever holds a fault of any. */
+/** A `FaultRule` that accepts a fault of any kind. */
 interface AnyRule {
   readonly end: 'untilMs' | 'backAtMs' | 'none';
   readonly mayEndEarly: boolean;
@@ -284,7 +283,7 @@ export function ruleOf(fault: Fault): AnyRule {
   return ruleOfKind[fault.kind] as AnyRule;
 }
 
-/** When the fault ends, as far as it says so. */
+/** The fault's end time, if it has one. */
 export function endOf(fault: Fault): number | undefined {
   const { end } = ruleOf(fault);
   return end === 'none' ? undefined : (fault as Fault & Readonly<Record<typeof end, number>>)[end];

@@ -1,7 +1,5 @@
-// Everything that can go wrong in a run, as data. A fault says what, where and when; carrying it out is the
-// fault driver's, what there is to know of each kind stands in fault-rules.ts, and whether a run may ask for
-// it at all is the atlas's (fault-atlas.ts). Times are
-// milliseconds of virtual time from the start of the world.
+// The types of all faults that a plan can contain. The fault driver injects them, fault-rules.ts holds their
+// metadata, and fault-atlas.ts limits corruption. Times are virtual milliseconds since the start of the run.
 
 import type { ResumeOrder } from '../world/machine/process.js';
 import type { UnsyncedFate } from '../world/disk/file.js';
@@ -9,70 +7,70 @@ import type { EntryFate } from '../world/disk/folders.js';
 import type { Forgery } from '../world/stranger/forgeries.js';
 
 /**
- * In place of a node's position or name: whoever leads when the fault begins; the first node when nobody
- * does.
+ * A placeholder for a node's index or name: the leader when the fault starts, or the first node if there is
+ * none.
  */
 export const theLeader = { position: -1, name: 'leader' } as const;
 
-/** In place of a node's name: all nodes but the leader. */
+/** A placeholder for the names of all nodes except the leader. */
 export const theFollowers = 'followers';
 
-/** A directed way between two hosts, by name. */
+/** A directed route between two hosts, by name. */
 export type Way = readonly [from: string, to: string];
 
-/** A fault of ways that lasts. */
+/** A fault that affects routes for a period. */
 interface OnWays {
   readonly atMs: number;
   readonly untilMs: number;
   readonly ways: readonly Way[];
 }
 
-/** A fault of one machine, by position. */
+/** A fault on one machine, identified by its index. */
 interface OnNode {
   readonly atMs: number;
   readonly node: number;
 }
 
-/** What befalls the ways between hosts. */
+/** A fault on the routes between hosts. */
 export type NetworkFault =
   | (OnWays & {
       readonly kind: 'cut';
-      /** Whether links break at once, as when the way refuses; otherwise when someone misses an answer. */
+      /** If true, connections break immediately; otherwise they break after a timeout. */
       readonly refuses?: boolean;
     })
-  /** The ways are cut for `shutMs` out of every `periodMs`, beginning with the cut. */
+  /** The routes are cut for the first `shutMs` of every `periodMs`. */
   | (OnWays & { readonly kind: 'flap'; readonly periodMs: number; readonly shutMs: number })
-  /** Messages wait on the ways and arrive in one burst at the end; nobody misses an answer. */
+  /** Messages are held and then delivered in one burst, without breaking connections. */
   | (OnWays & { readonly kind: 'clog' })
-  /** Links that stand swallow all that is sent over the ways, without an error; they break at the end. */
+  /** Existing connections silently drop everything sent on the routes, and break when the fault ends. */
   | (OnWays & { readonly kind: 'halfOpen' })
-  /** Links over the ways break now, and lose some of what is on its way. */
+  /** Connections on the routes break immediately and lose some messages in flight. */
   | { readonly kind: 'reset'; readonly atMs: number; readonly ways: readonly Way[] }
-  /** The ways carry so many bytes in a second, and hold so many before `send` refuses. */
+  /** Limits the routes' bandwidth, and the bytes buffered before `send` fails. */
   | (OnWays & {
       readonly kind: 'throttle';
       readonly bytesPerSecond: number;
       readonly bufferBytesMax: number;
     })
   /**
-   * On each of the ways this bit is wrong in the term of the next message that has one, and no checksum
-   * notices. Only high bits: a term that is wrong by less may be one that there is.
+   * Flips this bit in the term of the next Raft message on each route, undetected by checksums. Only high
+   * bits are used, because a smaller error could produce a real term.
    */
   | { readonly kind: 'wrongTerm'; readonly atMs: number; readonly ways: readonly Way[]; readonly bit: number }
   | {
       readonly kind: 'conditions';
       readonly atMs: number;
       readonly untilMs: number;
-      /** Only there; everywhere when absent. */
+      /** The affected routes; all if absent. */
       readonly ways?: readonly Way[];
       readonly loss: number;
       readonly duplication: number;
       readonly reordering: number;
-      /** Messages take this many times as long. */
+      /** Multiplies message latency. */
       readonly latencyFactor: number;
     };
 
-/** The end of a process, or of the power under it, and a new start. */
+/** A process kill or power loss, followed by a restart. */
 export type CrashFault = OnNode & {
   readonly kind: 'crash';
   readonly downMs: number;
@@ -80,44 +78,48 @@ export type CrashFault = OnNode & {
   readonly unsynced: UnsyncedFate;
   readonly entries: EntryFate;
   /**
-   * 0: between two events; otherwise just before this many-th write, sync, change of a name, batch or
-   * message from then on.
+   * 0 crashes between two events. Otherwise the crash comes mid-event, after this many more effects (writes,
+   * syncs, directory changes, store batches or messages).
    */
   readonly afterEffects: number;
-  /** Counts effects only from when the node begins this, by its own log; never when it does not. */
+  /** Starts counting effects when the node enters this phase. If it never does, there is no crash. */
   readonly during?: CrashPhase;
   /**
-   * The next starts end in the same way, each before its so-many-th effect: a crash loop, and what a start
-   * leaves half done. A start with fewer effects is not disturbed.
+   * A crash loop: each of the next starts crashes in the same way after the given number of effects. A start
+   * with fewer effects completes.
    */
   readonly nextStarts?: readonly number[];
-  /** The next starts end by a loss of power with everything that was not synced, though this is a kill. */
+  /** The crashes in `nextStarts` are power losses that drop all unsynced data, even if this one is a kill. */
   readonly thenPower?: boolean;
 };
 
-/** What a node may be about when it crashes. */
+/** An activity that a crash can be timed to interrupt. */
 export type CrashPhase = 'install' | 'recovery' | 'delivery';
 
-/** How the next starts end after the crash. */
+/** The crash to use for `nextStarts`. */
 export function nextOf(fault: CrashFault): CrashFault {
   if (fault.thenPower !== true) return fault;
   return { ...fault, machine: 'power', unsynced: 'none', entries: 'none', downMs: 500 };
 }
 
 /**
- * Damage that no crash does. Only what the atlas allows; the machine goes down, and starts on what is left.
+ * Disk corruption, within the limits of fault-atlas.ts. The machine goes down and restarts on the corrupt
+ * disk.
  */
 export type DamageFault = OnNode & {
   readonly kind: 'damage';
   readonly downMs: number;
   /**
-   * `bitFlip`: of bytes that were synced long ago; `misdirected`: a unit of a file has the content of
-   * another one, which is lost in its own place; `storeOpen`: the store says that it is damaged when it is
-   * opened; `storeValue`: a bit of any record in the store is flipped; `otherState`: the store is whole, and
-   * the hash of its state is another one; `wipe`: the whole disk is empty.
+   * The kind of corruption:
+   * - `bitFlip`: a bit flips in data that was synced long ago.
+   * - `misdirected`: one sector's content overwrites another, and is missing from its own location.
+   * - `storeOpen`: the store reports corruption when opened.
+   * - `storeValue`: a bit flips in a store record.
+   * - `otherState`: the store is well-formed but has a different state hash.
+   * - `wipe`: the whole disk is erased.
    */
   readonly damage: DamageKind;
-  /** Where, from 0 (the oldest byte) up to 1, and which bit. */
+  /** Selects the location, from 0 (the oldest byte) to 1, and the bit. */
   readonly position: number;
 };
 
@@ -125,18 +127,18 @@ export type DamageKind = 'bitFlip' | 'misdirected' | 'storeOpen' | 'storeValue' 
 
 export type DiskOperation = 'write' | 'shortWrite' | 'sync' | 'read' | 'batch';
 
-/** What befalls one machine. */
+/** A fault on one machine. */
 export type MachineFault =
   | CrashFault
   | DamageFault
-  /** An orderly stop, with leadership handed over, and a new start. */
+  /** A graceful shutdown with leadership transfer, followed by a restart. */
   | (OnNode & { readonly kind: 'restart'; readonly downMs: number })
   | (OnNode & { readonly kind: 'pause'; readonly forMs: number; readonly resume: ResumeOrder })
-  /** Each event takes so much processor time more. */
+  /** Adds `eventCostUs` of CPU time to each event. */
   | (OnNode & { readonly kind: 'slowProcessor'; readonly untilMs: number; readonly eventCostUs: number })
-  /** `factor`: times as slow. */
+  /** `factor` multiplies disk latency. */
   | (OnNode & { readonly kind: 'slowDisk'; readonly untilMs: number; readonly factor: number })
-  /** Now and then an operation takes so much longer. */
+  /** With probability `chance`, an operation takes `spikeMs` longer. */
   | (OnNode & {
       readonly kind: 'diskSpikes';
       readonly untilMs: number;
@@ -144,23 +146,23 @@ export type MachineFault =
       readonly spikeMs: number;
     })
   | (OnNode & { readonly kind: 'stuckDisk'; readonly forMs: number })
-  /** The next such operation fails with EIO; of a `shortWrite` the first part is written. */
+  /** The next such operation fails with EIO. A `shortWrite` writes the first part of its data. */
   | (OnNode & {
       readonly kind: 'failDisk';
       readonly operation: DiskOperation;
     })
   | (OnNode & { readonly kind: 'fullDisk'; readonly untilMs: number; readonly freeBytes: number })
   | (OnNode & { readonly kind: 'wallJump'; readonly byMs: number })
-  /** The monotonic clock stands still, and goes on from where it stood. */
+  /** The monotonic clock freezes, and then continues from the same value. */
   | (OnNode & { readonly kind: 'freezeClock'; readonly forMs: number })
-  /** An orderly stop, and a start with software that knows levels up to this; it may be an older one. */
+  /** A graceful restart with software, possibly older, that supports levels up to `formatLevelMax`. */
   | (OnNode & {
       readonly kind: 'replaceSoftware';
       readonly formatLevelMax: number;
       readonly downMs: number;
     });
 
-/** A client process that is stopped for a while; by position in `clients`. */
+/** Pauses a client process. `client` is an index into `clients`. */
 export interface ClientPause {
   readonly kind: 'pauseClient';
   readonly atMs: number;
@@ -169,21 +171,21 @@ export interface ClientPause {
 }
 
 /**
- * The disk of a machine becomes what it was at `atMs`, at the first calm moment after `backAtMs`; see
- * ../README.md for what "calm" is and what may be demanded then.
+ * Rolls a machine's disk back to its contents at `atMs`, at the first safe moment after `backAtMs`.
+ * ../README.md defines a safe moment and the guarantees that apply.
  */
 export interface Rollback extends OnNode {
   readonly kind: 'rollback';
   readonly backAtMs: number;
   readonly downMs: number;
   /**
-   * Without waiting for a calm moment, unless it has voted or heard of a term since: what is committed may be
-   * lost then, and less is promised.
+   * Rolls back without waiting for a safe moment, provided that the node's term and vote are unchanged.
+   * Committed entries may be lost, so fewer invariants are checked.
    */
   readonly atOnce?: boolean;
 }
 
-/** Somebody asks whoever leads to raise the cluster to this format level. */
+/** Asks the leader to upgrade the cluster to this format level. */
 export interface RaiseRequest {
   readonly kind: 'raiseFormat';
   readonly atMs: number;
@@ -191,8 +193,8 @@ export interface RaiseRequest {
 }
 
 /**
- * Somebody who reaches every address, but neither reads what others say nor knows the secret of the cluster,
- * calls at a node in the name of another one.
+ * An attacker connects to a node and impersonates another node. It can reach every address, but cannot
+ * eavesdrop and lacks the cluster secret.
  */
 export interface Visit extends OnNode {
   readonly kind: 'visit';
@@ -200,14 +202,14 @@ export interface Visit extends OnNode {
   readonly says: Forgery;
 }
 
-/** The same one answers at the address of a node whenever others do not reach the node itself. */
+/** The attacker accepts connections at a node's address whenever that node is unreachable. */
 export interface Impostor extends OnNode {
   readonly kind: 'impostor';
   readonly untilMs: number;
   readonly says: Forgery;
 }
 
-/** Somebody overhears the next write of a client, by position, and uses its session in a name of his own. */
+/** Another user intercepts the next write of the client at this index, and tries to use its session. */
 export interface Theft {
   readonly kind: 'theft';
   readonly atMs: number;
@@ -215,35 +217,34 @@ export interface Theft {
 }
 
 /**
- * A node joins the cluster that is there, on a machine that has no part in it: a spare one, or one whose
- * member was removed or lost. It begins with an empty disk.
+ * A node joins the cluster with an empty disk, from a spare machine or one whose member was removed or lost.
  */
 export interface Join extends OnNode {
   readonly kind: 'join';
-  /** What the node is called, which may be the name of another one. */
+  /** The node's name, which may duplicate another node's. */
   readonly name: string;
-  /** Whose place it takes, by the position of the machine; nobody's when absent. */
+  /** The index of the machine that it replaces, if any. */
   readonly replaces?: number;
-  /** It never votes. */
+  /** The node stays a learner. */
   readonly isLearner?: boolean;
-  /** With the token that the node before it joined with, or tries to. */
+  /** Reuses the token of the previous join. */
   readonly sharesToken?: boolean;
 }
 
-/** Somebody asks the cluster to change what the node on a machine is in it. */
+/** An operator requests a membership change for the node on this machine. */
 export interface MemberRequest extends OnNode {
   readonly kind: 'changeMember';
   readonly change: 'promote' | 'remove' | 'replace' | 'transfer' | 'move';
-  /** Who takes the place, by the position of the machine; only where a member is replaced. */
+  /** The index of the replacement machine; only for `replace`. */
   readonly by?: number;
 }
 
-/** A machine is gone with all that was on its disk, in a moment in which the cluster can go on without it. */
+/** Permanently destroys a machine and its disk, provided that the cluster can continue without it. */
 export interface Loss extends OnNode {
   readonly kind: 'loss';
 }
 
-/** What happens to who the members are. */
+/** A fault that changes the membership. */
 export type MemberFault = Join | MemberRequest | Loss;
 
 export type Fault =
@@ -260,30 +261,27 @@ export type Fault =
 /** The fault of one kind. */
 export type FaultOf<K extends Fault['kind']> = Extract<Fault, { readonly kind: K }>;
 
-/** How a member that is not of the core lives on once the world has healed. */
+/** The permanent fault of a node outside the core during the healed phase. */
 export type Aftermath =
   /** Never starts again. */
   | 'dead'
   /** No message reaches it or leaves it. */
   | 'cut'
-  /** It is heard by the core, and hears nothing. */
+  /** It can send to the core but receives nothing. */
   | 'deaf'
-  /** It hears the core, and is not heard. */
+  /** It receives from the core but cannot send. */
   | 'mute'
-  /** Its ways open and close all the time. */
+  /** Its routes are cut and restored repeatedly. */
   | 'flapping'
-  /** Its ways are open; what is wrong with its machine stays wrong. */
+  /** Its network works, but its machine faults persist. */
   | 'sick'
-  /** Its ways are open; nothing that it gives to its disk is ever completed. */
+  /** Its network works, but its disk operations never complete. */
   | 'stuck';
 
-/**
- * The part of the cluster that must come to rest by itself: everything else that is wrong stays wrong for
- * ever.
- */
+/** The nodes that must converge in the healed phase, and the permanent faults of the others. */
 export interface CorePlan {
-  /** Positions; a majority. */
+  /** The indexes of a majority of the machines. */
   readonly nodes: readonly number[];
-  /** One for each other position, ascending. */
+  /** One entry for each other machine, ascending. */
   readonly others: readonly { readonly node: number; readonly state: Aftermath }[];
 }

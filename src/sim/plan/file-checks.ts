@@ -1,16 +1,16 @@
-// The words in which the shape of a plan file is said: a check looks at one value and refuses it with its
-// path. A shape has one check per field of a type, and the compiler sees to it that none is forgotten.
+// Validators for plan files. Each checks one value and reports its path on failure. An object validator needs
+// a check for every field of its type, which the compiler enforces.
 
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 
-/** Throws INVALID_ARGUMENT, with `path`, when the value is not what it should be. */
+/** Throws INVALID_ARGUMENT with `path` if the value is invalid. */
 export type Check = (value: unknown, path: string) => void;
 
 /** One check for each field, also for those that may be absent. */
 export type FieldChecks<T> = { readonly [Field in keyof T]-?: Check };
 
-/** Throws: what is at `path` is wrong. */
+/** Throws INVALID_ARGUMENT for the value at `path`. */
 export function refuse(path: string, problem: string): never {
   throw new KvorumError('INVALID_ARGUMENT', `the plan is wrong: ${path} ${problem}`, { details: { path } });
 }
@@ -58,7 +58,7 @@ export function optional(check: Check): Check {
   return copy;
 }
 
-/** One of the words of a union; a word that is added does not compile before it stands here. */
+/** Accepts the members of a string union. The compiler requires `known` to list all of them. */
 export function oneOf<Word extends string>(known: Readonly<Record<Word, 1>>): Check {
   const words = Object.keys(known);
   return (value, where) => {
@@ -72,7 +72,7 @@ export const text: Check = (value, where) => {
   if (typeof value !== 'string' || value === '') refuse(where, `is ${shown(value)}, not a text`);
 };
 
-/** As `textUpTo`, and the empty text. */
+/** Like `textUpTo`, but also accepts the empty string. */
 export function prefixUpTo(bytesMax: number): Check {
   const check = textUpTo(bytesMax);
   return (value, where) => {
@@ -80,7 +80,7 @@ export function prefixUpTo(bytesMax: number): Check {
   };
 }
 
-/** A text of at most so many bytes as UTF-8. */
+/** Accepts a non-empty string of at most `bytesMax` UTF-8 bytes. */
 export function textUpTo(bytesMax: number): Check {
   return (value, where) => {
     text(value, where);
@@ -122,7 +122,7 @@ export function integerFrom(min: number, max: number): Check {
   };
 }
 
-/** Directed ways between hosts: `[["n1", "n2"], …]`. */
+/** Directed routes between hosts: `[["n1", "n2"], …]`. */
 export const ways: Check = list((value, where) => {
   if (!Array.isArray(value) || value.length !== 2) refuse(where, `is ${shown(value)}, not [from, to]`);
   list(text)(value, where);

@@ -1,6 +1,6 @@
-// What the parts of a plan say of each other: positions and names that must exist, and times that must follow
-// each other, and damage that can be survived. Knows no kind of fault by name, so that a new kind needs
-// nothing here. Precondition: every field has its type.
+// Validates a plan's cross-references: indexes and names must exist, times must be in order, and corruption
+// must be survivable. Field types must already have been checked. No fault kind is named here, so a new kind
+// needs no change.
 
 import { checkAtlas } from './fault-atlas.js';
 import { endOf, ruleOf } from './fault-rules.js';
@@ -8,7 +8,7 @@ import { theFollowers, theLeader, type CorePlan, type Way } from './faults.js';
 import { refuse } from './file-checks.js';
 import type { Plan, PlannedOperation } from './plan.js';
 
-/** Throws INVALID_ARGUMENT at the first thing that cannot be. */
+/** Throws INVALID_ARGUMENT for the first inconsistency. */
 export function checkReferences(plan: Plan): void {
   const { clients, watchers = [], leaseholders = [], operations, faults, core } = plan;
   const machines = [...plan.machines, ...(plan.spares ?? [])];
@@ -54,7 +54,7 @@ export function checkReferences(plan: Plan): void {
   checkAtlas(plan.machines.length, faults);
 }
 
-/** A transaction has steps that the store can do, and nothing else has any. */
+/** Checks that a transaction has executable steps, and that other operations have none. */
 function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, where: string): void {
   if ((kind === 'transaction') !== steps.length > 0) {
     refuse(`${where}.steps`, `are ${steps.length}: a transaction has one or more, a ${kind} none`);
@@ -71,7 +71,7 @@ function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, whe
   }
 }
 
-/** Each machine is of the core or has its state; the core is a majority. */
+/** Checks that each machine is listed once, and that the core is a majority. */
 function checkCore({ nodes, others }: CorePlan, machines: number): void {
   const positions = [...nodes, ...others.map(({ node }) => node)].sort((a, b) => a - b);
   if (positions.length !== machines || positions.some((position, i) => position !== i)) {

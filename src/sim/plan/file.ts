@@ -1,7 +1,6 @@
-// A plan as a JSON file, so that a failing run can be kept, shown to others, thinned out by hand and run
-// again. Reading is strict: what is missing, mistyped or contradicts itself is refused with its place, since
-// a plan that is half understood would prove nothing. Must not draw or change anything: a plan that was
-// written and read is the same plan, to the last event. Source: research §4.9.
+// Reads and writes plans as JSON, so that a failing run can be saved, shared, edited and replayed. A plan
+// survives the round trip exactly. Reading is strict: a missing, mistyped or inconsistent field is rejected
+// with its path, because a misread plan would prove nothing.
 
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits } from '../../kv/commands.js';
@@ -48,10 +47,10 @@ import type {
 import { nodeConfigOf } from '../world/machine/config.js';
 import { newerLevel } from '../world/machine/software.js';
 
-/** The only version that is known. */
+/** The only supported version. */
 const formatVersion: Plan['formatVersion'] = 1;
 
-/** Limits of what the parts of a plan may hold; plans that are drawn stay far below. */
+/** Size limits for plan files. Generated plans stay far below them. */
 const limits = {
   spares: 20,
   clients: 100,
@@ -66,14 +65,13 @@ const limits = {
   phaseMs: 86_400_000,
 } as const;
 
-/** As `start` allows it. */
 
-/** Longer texts are refused. */
+/** The maximum length of a plan file, in characters. */
 const planTextLengthMax = 64 * 1_048_576;
 
 const machineFields: FieldChecks<MachinePlan> = {
   name: textUpTo(limits.nameBytes),
-  // Leases and timeouts are right for clocks that drift no more.
+  // Leases and timeouts assume at most this much clock drift.
   clockRate: numberFrom(0.99, 1.01),
   clockStartMs: number,
   wallOffsetMs: number,
@@ -208,7 +206,7 @@ const planFields: FieldChecks<Plan> = {
 };
 
 /**
- * The plan that the text holds. Throws INVALID_ARGUMENT that says where it is wrong and why, for example
+ * Parses and validates a plan file. Throws INVALID_ARGUMENT with the path and the reason, for example
  * `faults[3].untilMs is missing`.
  */
 export function readPlan(planText: string): Plan {
@@ -235,9 +233,7 @@ export function readPlan(planText: string): Plan {
   return checked;
 }
 
-/**
- * The plan as text: one machine, client, operation and fault per line, so that a person can take some out.
- */
+/** Serializes a plan as JSON, with one machine, client, operation or fault per line for easy editing. */
 export function writePlan(plan: Plan): string {
   const fields = Object.entries(plan).map(([name, value]) => `  ${JSON.stringify(name)}: ${lines(value)}`);
   return `{\n${fields.join(',\n')}\n}\n`;
@@ -249,7 +245,7 @@ function lines(value: unknown): string {
   return `[\n${value.map((row) => `    ${JSON.stringify(row)}`).join(',\n')}\n  ]`;
 }
 
-/** Refuses knobs that no node would start with: they have the bounds of its configuration. */
+/** Rejects `knobs` that the node's configuration validation would reject. */
 function checkKnobs(knobs: Knobs): void {
   try {
     nodeConfigOf(knobs);
@@ -260,10 +256,10 @@ function checkKnobs(knobs: Knobs): void {
   }
 }
 
-/** `snapshot.chunkBytes`, `sliceMs` */
+/** Matches setting names such as `snapshot.chunkBytes` and `sliceMs`. */
 const configNames = /\b(?:([a-z]+)\.)?(\w+)\b/g;
 
-/** The knob's place, when a field of the configuration has one; else the words as they are. */
+/** Translates a setting name to its path in the plan. Other text is returned unchanged. */
 function knobOf(words: string, group: string | undefined, name: string): string {
   const knob = group === 'snapshot' ? `snapshot${name.slice(0, 1).toUpperCase()}${name.slice(1)}` : name;
   return Object.hasOwn(knobsFields, knob) ? `knobs.${knob}` : words;

@@ -1,27 +1,26 @@
-// What clients do in some runs beside their operations, whatever else happens there: watches in a fifth of
-// them, and locks that are held by leases in another fifth. A plan that was drawn to its end gets them on
-// top, from streams of their own, and all other plans stay as they are.
+// Adds watchers to a fifth of the plans and, independently, lease-based locks to a fifth. Both are added to a
+// finished plan from separate random streams, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import type { LeaseholderPlan, Plan, PlannedOperation, WatcherPlan } from './plan.js';
 
 const watchedShare = 0.2;
-/** More than a node keeps for one watcher, and more than it sends at once. */
+/** Larger than what a node buffers for one watcher or sends at once. */
 const largeValueBytes = 40_000;
-/** Of values that large, bytes: the log and the store have room for them. */
+/** The total size of large values, chosen to fit in the log and the store. */
 const largeBytesMax = 2_000_000;
 
-/** The plan, mostly as it is. */
+/** Adds watchers to some plans. */
 export function withWatchers(random: Prng, plan: Plan): Plan {
   if (!random.chance(watchedShare) || plan.clients.length === 0) return plan;
-  // After a failover many are told of the same history, if they have read as much of it.
+  // Watchers at the same position can share one history read after a failover.
   const atMs = random.integer(0, plan.safetyMs / 2);
   const isTogether = random.chance(0.5);
   const watchers = Array.from({ length: random.integer(1, 6) }, (): WatcherPlan => {
     const begins = isTogether ? atMs : random.integer(0, plan.safetyMs - 1);
     return drawWatcher(random, plan, begins);
   });
-  // Where a run counts elections, nothing else may slow it down.
+  // A run that limits elections must not be slowed by extra load.
   const largeShare = plan.steady === undefined ? random.pick([0, 0.05, 0.3]) : 0;
   return { ...plan, watchers, operations: withLargeValues(random, plan.operations, largeShare) };
 }
@@ -40,7 +39,7 @@ function drawWatcher(random: Prng, { clients, safetyMs }: Plan, atMs: number): W
   };
 }
 
-/** A slow watcher falls behind only when there is much to tell. */
+/** Enlarges some values, because a slow watcher falls behind only under enough data. */
 function withLargeValues(
   random: Prng,
   operations: readonly PlannedOperation[],
@@ -55,15 +54,18 @@ function withLargeValues(
 }
 
 const leasedShare = 0.2;
-/** Of those: pauses and cuts alone seldom strike between a look at a lease and the write that follows. */
+/**
+ * The share of lease runs with a stalling holder. Random faults rarely hit between a lease check and the next
+ * write.
+ */
 const stallingShare = 0.2;
 
-/** The plan, mostly as it is. */
+/** Adds leaseholders to some plans. */
 export function withLeaseholders(random: Prng, plan: Plan): Plan {
   const { clients, machines, safetyMs } = plan;
-  // Where versions meet, not all of them know of leases.
+  // In a mixed-version run, not every version supports leases.
   const isMixed = machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
-  // Where a run counts elections, nothing else may slow it down.
+  // A run that limits elections must not be slowed by extra load.
   if (!random.chance(leasedShare) || clients.length === 0 || isMixed || plan.steady !== undefined)
     return plan;
   const ttlMs = random.pick([1_000, 2_000, 5_000]);

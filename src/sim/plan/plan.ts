@@ -1,6 +1,6 @@
-// A run as data: what the world is like, what clients do and what goes wrong, with every time in it. A
-// failing plan can be thinned out by hand or by a shrinker and still means the same. Times are milliseconds
-// of virtual time from the start of the world. Types only: a plan is drawn in draw.ts.
+// The types of a plan: a complete description of a run's environment, workload and faults. A plan stays valid
+// when a person or the shrinker removes parts of it. Times are virtual milliseconds since the start of the
+// run. draw.ts generates plans.
 
 import type { CorePlan, Fault } from './faults.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
@@ -9,7 +9,7 @@ import type { Conditions, LinkMode } from '../world/network/connection.js';
 import type { DiskTimes } from '../world/disk/disk.js';
 import type { StoreTimes } from '../world/disk/store.js';
 
-/** Numbers of the production configuration that are turned to make rare situations common. */
+/** Production settings that plans vary to make rare situations common. */
 export interface Knobs {
   readonly segmentBytes: number;
   readonly quotaBytes: number;
@@ -22,117 +22,121 @@ export interface Knobs {
   readonly groupBytesMax: number;
   readonly groupIntervalMs: number;
   readonly sliceMs: number;
-  /** The ordinary time when absent. */
+  /** Each timing setting has its production default when absent. */
   readonly heartbeatIntervalMs?: number;
   readonly electionTimeoutMsMin?: number;
   readonly electionTimeoutMsMax?: number;
   readonly diskHungMs?: number;
-  /** When absent, the first election timeout of a process is like all others. */
+  /** When absent, a process's first election timeout is the same as later ones. */
   readonly startElectionMsMin?: number;
-  /** The ordinary limits of the log and of a snapshot's chunks when absent. */
+  /** Each snapshot setting has its production default when absent. */
   readonly snapshotLogEntriesMax?: number;
   readonly snapshotLogBytesMax?: number;
   readonly snapshotChunkBytes?: number;
-  /** Leaders may answer reads by a lease; not when absent. */
+  /** Enables leader lease reads. Default false. */
   readonly leaderLease?: boolean;
-  /** Members show certificates; not when absent. */
+  /** Members authenticate with certificates. Default false. */
   readonly certificates?: boolean;
 }
 
-/** What is peculiar to one machine. */
+/** The settings of one machine. */
 export interface MachinePlan {
   readonly name: string;
-  /** Speed of its monotonic clock; 1 is exact, the drift stays within a hundredth. */
+  /** The speed of its monotonic clock: 1 is exact, and drift is at most 1%. */
   readonly clockRate: number;
   readonly clockStartMs: number;
   readonly wallOffsetMs: number;
-  /** Processor time of an event and of a look at the clock, microseconds. */
+  /** CPU time per event and per clock read, in microseconds. */
   readonly eventCostUs: number;
   readonly clockReadCostUs: number;
   readonly startAtMs: number;
-  /** Instead of that of the knobs: members need not have the same limit. */
+  /** Overrides the value in `knobs`, because members may have different limits. */
   readonly snapshotLogEntriesMax?: number;
   /**
-   * In a run in which versions meet: the format level that the software knows which it starts with. All
-   * machines have it, or none.
+   * In a mixed-version run, the highest format level of its initial software. Set on all machines or on none.
    */
   readonly formatLevelMax?: number;
 }
 
-/** A step of a transaction; what it adds to a list or a set is drawn by the client, and unique. */
+/** A transaction step. The client generates a unique element for each append or add. */
 export interface PlannedStep {
   readonly op: StepKind;
   readonly key: string;
 }
 
 export interface PlannedOperation {
-  /** Not before this; later when the client still waits for earlier answers. */
+  /** The earliest start. It is delayed while the client is at its concurrency limit. */
   readonly atMs: number;
-  /** Position in `clients`. */
+  /** An index into `clients`. */
   readonly client: number;
   readonly kind: 'put' | 'delete' | 'get' | 'range' | 'transaction';
-  /** Of a transaction: one of its keys. */
+  /** For a transaction, one of its keys. */
   readonly key: string;
   /**
    * `absent`: the key must not exist; `known`: it must be as this client last saw it; `any`: no condition.
    */
   readonly condition: 'any' | 'absent' | 'known';
-  /** Length of the value of a put, bytes; at least what makes it unique. */
+  /** The size of a put's value, extended if needed to make it unique. */
   readonly valueBytes: number;
-  /** Of a put: it is a transaction that writes the key's twin with it. */
+  /** Makes a put a transaction that also writes the key's twin. */
   readonly withTwin?: boolean;
-  /** Of a transaction, and only there: one or more, each on a key of its own. */
+  /** Only for transactions: one or more steps, each on a different key. */
   readonly steps?: readonly PlannedStep[];
-  /** Of a transaction without sets: it reads everything, and then writes unless something has changed. */
+  /** Only for transactions without sets: read all keys first, then write if none has changed. */
   readonly readsFirst?: boolean;
 }
 
 export interface ClientPlan {
   readonly name: string;
-  /** Operations that may wait for an answer at once. */
+  /** The maximum number of operations in flight. */
   readonly concurrency: number;
   readonly timeoutMs: number;
-  /** Whom it asks to read; as a call without `readFrom` when absent. */
+  /** Which node serves its reads; the client's default if absent. */
   readonly readFrom?: 'leader' | 'nearest';
-  /** Of its reads of keys; transactions are always linearizable, and so is all when absent. */
+  /** The consistency of gets and ranges; linearizable if absent. Transactions are always linearizable. */
   readonly consistency?: Consistency;
-  /** The name that it proves; none when absent. */
+  /** The authenticated user name; anonymous if absent. */
   readonly user?: string;
-  /** It compacts history again and again, nearly up to what it has last heard of; never when absent. */
+  /**
+   * The interval at which it compacts history to just below the latest revision it has seen; never if absent.
+   */
   readonly compactsEveryMs?: number;
 }
 
-/** A watch that is open from some moment on, on the machine of a client. */
+/** A watch that a client's machine opens at `atMs`. */
 export interface WatcherPlan {
-  /** Position in `clients`. */
+  /** An index into `clients`. */
   readonly client: number;
   readonly atMs: number;
-  /** Of the keys that are watched; empty: of all. */
+  /** The watched key prefix; empty for all keys. */
   readonly prefix: string;
-  /** Where it begins: behind what there is; behind `afterRevision`; with the entries that there are. */
+  /**
+   * `now` starts after the current revision, `place` after `afterRevision`, and `current` with the current
+   * entries.
+   */
   readonly from: 'now' | 'place' | 'current';
-  /** It may not have come yet. */
+  /** May be a future revision. */
   readonly afterRevision: number;
   readonly previous: boolean;
-  /** What may be sent to it before it is read, bytes. */
+  /** The flow-control window: how many unread bytes may be sent to it. */
   readonly windowBytes: number;
-  /** So often it reads all that has come; 0: at once. */
+  /** The interval at which it reads pending events; 0 reads immediately. */
   readonly readsEveryMs: number;
-  /** So often its process ends, and another one goes on; 0: never. */
+  /** The interval at which the watch resumes in a new process; 0 for never. */
   readonly restartsEveryMs: number;
 }
 
-/** Somebody, in the process of a client, who takes one lock again and again, by a lease each time. */
+/** A task in a client's process that repeatedly acquires one lock, each time with a new lease. */
 export interface LeaseholderPlan {
-  /** Position in `clients`. */
+  /** An index into `clients`. */
   readonly client: number;
   readonly atMs: number;
   readonly ttlMs: number;
-  /** Then he lets go, if he still has it. */
+  /** How long it holds the lock, unless it loses it first. */
   readonly holdsMs: number;
   /**
-   * `forgetting`: his lease ends by itself. `stalling`: the same, since he stands still for three times its
-   * time, between the look at his lease and a write.
+   * `forgetting` lets the lease expire. `stalling` also pauses for three TTLs between checking the lease and
+   * writing.
    */
   readonly endsBy: 'revoking' | 'forgetting' | 'stalling';
 }
@@ -140,9 +144,9 @@ export interface LeaseholderPlan {
 export interface Plan {
   readonly formatVersion: 1;
   readonly seed: number;
-  /** Faults may last until here … */
+  /** The length of the safety phase, during which faults are injected. */
   readonly safetyMs: number;
-  /** … and from then on everything that the core needs works, and it must come to rest within this time. */
+  /** The maximum length of the healed phase that follows, in which the core must converge. */
   readonly healMs: number;
   readonly peerMode: LinkMode;
   readonly conditions: Readonly<Conditions>;
@@ -150,32 +154,29 @@ export interface Plan {
   readonly store: StoreTimes;
   readonly knobs: Knobs;
   readonly machines: readonly MachinePlan[];
-  /**
-   * Machines on which nothing runs before a node joins from there; their positions follow those of
-   * `machines`. None when absent.
-   */
+  /** Idle machines from which nodes can join. Their indexes follow those of `machines`. None if absent. */
   readonly spares?: readonly MachinePlan[];
   readonly clients: readonly ClientPlan[];
   /** None when absent. */
   readonly watchers?: readonly WatcherPlan[];
   /** None when absent. */
   readonly leaseholders?: readonly LeaseholderPlan[];
-  /** By ascending time. */
+  /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   readonly families: readonly string[];
-  /** By ascending time. */
+  /** Sorted by time. */
   readonly faults: readonly Fault[];
-  /** Who must come to rest in the healed phase, and what stays wrong elsewhere; all and nothing if absent. */
+  /** The nodes that must converge, and the permanent faults of the others. If absent, every node heals. */
   readonly core?: CorePlan;
-  /** What is asked of the cluster before the healed phase; nothing if absent. */
+  /** Availability requirements for the safety phase; none if absent. */
   readonly steady?: Steadiness;
 }
 
-/** From `fromMs` to the end of the safety phase. */
+/** Availability requirements from `fromMs` to the end of the safety phase. */
 export interface Steadiness {
   readonly fromMs: number;
-  /** Terms that get a leader then: as many as faults of the plan explain. */
+  /** The number of elections that the plan's faults justify. */
   readonly electionsMax: number;
-  /** The longest time without an acknowledged write. */
+  /** The longest allowed time without an acknowledged write. */
   readonly silenceMsMax: number;
 }

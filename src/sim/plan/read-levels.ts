@@ -1,6 +1,5 @@
-// Leaders with leases in a part of the runs, and in another clients that are content with less than what is
-// newest, whatever else happens there: a plan that was drawn to its end gets them on top, from a stream of
-// their own, and all other plans stay as they are.
+// Enables leader leases in some plans, and stale reads in others. Both are added to a finished plan from a
+// separate random stream, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import { leases } from './shapes/leases.js';
@@ -8,13 +7,15 @@ import type { ClientPlan, Plan } from './plan.js';
 
 const leaseShare = 0.15;
 const weakShare = 0.15;
-/** Of the runs with leases, those that are about nothing else. */
+/** The share of leader lease runs that use the dedicated scenario. */
 const shapedShare = 0.15;
 
-/** The plan, mostly as it is. `hasChosenShape`: it stays about what it was drawn for. */
+/**
+ * Changes the read consistency of some plans. With `hasChosenShape` the plan's scenario is never replaced.
+ */
 export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false): Plan {
   const lot = random.fraction();
-  // Where a run counts the time without a leader, nothing may make it longer.
+  // Leases delay elections, so they are not used in runs that limit unavailability.
   if (lot < leaseShare && plan.steady === undefined) {
     const isLarge = plan.machines.length >= 3 && plan.spares === undefined;
     if (isLarge && !hasChosenShape && random.chance(shapedShare)) return leases(random, plan);

@@ -1,7 +1,7 @@
-// Runs with a deliberate shape, in a share of the seeds: situations that need several things to come
-// together, which faults drawn one by one hardly ever bring about. A shape changes knobs, requests and faults
-// of a drawn plan, and what comes out is as much data as before: it is thinned out and run again like any
-// other plan. Must never do more than ../README.md promises to survive.
+// Scripted scenarios, used for a share of the seeds. Each sets up a coincidence that independent random
+// faults almost never produce. A scenario changes the settings, requests and faults of a generated plan; the
+// result is an ordinary plan that can be shrunk and replayed. It must stay within the guarantees in
+// ../README.md.
 
 import type { Prng } from '../../base/prng.js';
 import { theLeader, type Fault, type Way } from './faults.js';
@@ -17,16 +17,16 @@ import { planOperations } from './workload.js';
 import type { UnsyncedFate } from '../world/disk/file.js';
 import type { EntryFate } from '../world/disk/folders.js';
 
-/** What a shape makes of a plan. */
+/** Returns the plan fields that a scenario overrides. */
 type Shape = (random: Prng, plan: Plan) => Partial<Plan> & { readonly faults: readonly Fault[] };
 
 const unsyncedFates: readonly UnsyncedFate[] = ['none', 'prefix', 'subset', 'all'];
 const entryFates: readonly EntryFate[] = ['none', 'none', 'prefix', 'subset', 'all'];
 
-/** The log is cut soon, so that who is away for a second needs a snapshot, of more than one chunk. */
+/** Compacts the log early, so that a member that is away for a second needs a snapshot of several chunks. */
 const shortLog: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
 
-/** With the share of the seeds that have them, in per cent. */
+/** Each scenario with the percentage of seeds that use it. */
 const shapes: Readonly<Record<string, readonly [percent: number, shape: Shape]>> = {
   installs: [8, installs],
   overtaken: [4, overtaken],
@@ -48,12 +48,12 @@ const shapes: Readonly<Record<string, readonly [percent: number, shape: Shape]>>
 
 export const shapeNames: readonly string[] = Object.keys(shapes);
 
-/** Of fewer, no shape can be made. */
+/** Scenarios need at least this many nodes. */
 export const shapedNodesMin = 3;
 
 /**
- * What a shape makes of the plan, in which everyone must come to rest; its name stands in place of families.
- * `only`: of `shapeNames`; drawn when absent. `undefined` where the plan gets none.
+ * Applies a scenario to the plan and records its name in `families`. `only` selects one of `shapeNames`;
+ * otherwise the choice is random. Returns `undefined` if the plan gets no scenario.
  */
 export function shapePlan(random: Prng, drawn: Plan, only?: string): Plan | undefined {
   let lot = random.integer(0, 99);
@@ -62,7 +62,7 @@ export function shapePlan(random: Prng, drawn: Plan, only?: string): Plan | unde
     lot -= percent;
     if (only === undefined ? lot >= 0 : name !== only) continue;
     const safetyMs = 20_000;
-    // Shapes count on when elections are held; a timing near the heartbeat only makes them more.
+    // Scenarios rely on election timing. A timeout close to the heartbeat interval only adds elections.
     const knobs = { ...briskTiming, ...drawn.knobs };
     const plan = {
       ...drawn,
@@ -78,7 +78,7 @@ export function shapePlan(random: Prng, drawn: Plan, only?: string): Plan | unde
   return undefined;
 }
 
-/** Member after member needs a snapshot, and crashes while it is put in place, or some time later. */
+/** One member after another needs a snapshot, and crashes during or soon after the install. */
 function installs(random: Prng, plan: Plan): ReturnType<Shape> {
   const { safetyMs, machines } = plan;
   const faults: Fault[] = [];
@@ -107,9 +107,9 @@ function installs(random: Prng, plan: Plan): ReturnType<Shape> {
 }
 
 /**
- * One of three keeps less of its log than the others. As a leader it sends a snapshot to who was away for a
- * moment, and ends as soon as that has arrived; the next leader still has the entries, and sends those while
- * the snapshot waits for its store to be opened.
+ * Log entries overtake a snapshot. One of three nodes keeps a shorter log. As leader it sends a snapshot to a
+ * member that was briefly away, and is killed on delivery. The next leader still has the entries, and sends
+ * them while the snapshot's store is being opened.
  */
 function overtaken(random: Prng, plan: Plan): ReturnType<Shape> {
   const names = namesOf(plan).slice(0, 3);
@@ -133,7 +133,7 @@ function overtaken(random: Prng, plan: Plan): ReturnType<Shape> {
   const times = { heartbeatIntervalMs: 20, electionTimeoutMsMin: 60, electionTimeoutMsMax: 120 };
   return {
     faults,
-    // The next leader is there, and heard, before the store is open.
+    // The next leader must be elected and heard from before the store opens.
     ...quickWorld(plan, { latencyUsMin: random.pick([100, 200]), latencyUsMean: 500 }),
     store: { readUsMean: 20_000, batchUsMin: 100, batchUsMean: 2_000 },
     operations: busy(random, plan),
@@ -144,14 +144,14 @@ function overtaken(random: Prng, plan: Plan): ReturnType<Shape> {
   };
 }
 
-/** Nothing is cut, and what is sent goes in one chunk. */
+/** The log is never compacted, and a snapshot fits in one chunk. */
 const longLog = {
   snapshotLogEntriesMax: 100_000,
   snapshotLogBytesMax: 268_435_456,
   snapshotChunkBytes: 204_800,
 };
 
-/** Nothing is lost on the way, and disks are fast. */
+/** A lossless network and fast disks. */
 function quickWorld(
   { disk }: Plan,
   latency: Pick<Plan['conditions'], 'latencyUsMin' | 'latencyUsMean'>,
@@ -164,8 +164,8 @@ function quickWorld(
 }
 
 /**
- * A leader without its followers takes on many writes at once, more than the others commit without it: its
- * log ends after what their snapshot holds.
+ * An isolated leader accepts more writes than the others commit without it, so its log extends past their
+ * snapshot.
  */
 function longTail(random: Prng, plan: Plan): ReturnType<Shape> {
   const { safetyMs, clients } = plan;
@@ -181,7 +181,7 @@ function longTail(random: Prng, plan: Plan): ReturnType<Shape> {
     clients.flatMap((_, client) =>
       Array.from({ length: 16 + (client === 0 ? 8 : 0) }, (_, i): PlannedOperation => {
         const key = `key/${random.integer(0, 3)}`;
-        // The last ones are for the next leader.
+        // The last writes go to the next leader.
         const timeMs = atMs + (i < 16 ? random.integer(1, 200) : 1_200 + 120 * (i - 16));
         return { atMs: timeMs, client, kind: 'put', key, condition: 'any', valueBytes: 16 };
       }),
@@ -196,8 +196,8 @@ function longTail(random: Prng, plan: Plan): ReturnType<Shape> {
 }
 
 /**
- * A member loses log or store, and first hears from one that knows less than it had promised; or what it sent
- * before comes after it has come back.
+ * A member loses its log or store. It then first hears from a peer that lacks entries it had acknowledged, or
+ * its earlier messages arrive after it has restarted.
  */
 function forgotten(random: Prng, plan: Plan): ReturnType<Shape> {
   const names = namesOf(plan);
@@ -211,7 +211,7 @@ function forgotten(random: Prng, plan: Plan): ReturnType<Shape> {
     const position = random.fraction();
     const lost: Fault = { kind: 'damage', atMs, node, downMs: random.integer(50, 200), damage, position };
     const ways = others.map((name): Way => [victim, name]);
-    // Another one hears the leader and acknowledges nothing: what the victim had promised is what counts.
+    // Another follower's disk hangs, so commits depend on the victim's acknowledgements.
     const hung: Fault = { kind: 'stuckDisk', atMs: atMs - 300, node: names.indexOf(stale), forMs: 1_500 };
     if (random.chance(0.4)) return [lost, lastWordsLate(plan, atMs, ways), hung];
     if (random.chance(0.4)) {
@@ -230,7 +230,7 @@ function forgotten(random: Prng, plan: Plan): ReturnType<Shape> {
   return { faults, knobs };
 }
 
-/** What is sent last before a crash takes longer than a new process needs to be heard. */
+/** Delays the last messages before a crash until after the restarted process has been heard from. */
 function lastWordsLate({ conditions }: Plan, crashMs: number, ways: readonly Way[]): Fault {
   const { latencyUsMin, latencyUsMean } = conditions;
   const latencyFactor = Math.ceil(600_000 / (latencyUsMin + latencyUsMean));
@@ -239,8 +239,8 @@ function lastWordsLate({ conditions }: Plan, crashMs: number, ways: readonly Way
 }
 
 /**
- * All clients are silent until their sessions are over, and most sessions end in the same moment. A member
- * that was receiving a snapshot before comes back after that.
+ * All clients pause until their sessions expire, most of them at the same time. A member that crashed while
+ * receiving a snapshot returns afterwards.
  */
 function silence(random: Prng, plan: Plan): ReturnType<Shape> {
   const safetyMs = 100_000;
@@ -280,9 +280,9 @@ const latencies = [
 ] as const;
 
 /**
- * What clients send to a leader waits on the way while it is deposed, another one answers what was sent
- * again, and leadership goes on from one to the next: the first copies may reach a leader long after they
- * were answered and acknowledged.
+ * Client requests to the leader are delayed while it is deposed, and another leader serves the retries.
+ * Leadership then moves on, so the original requests may reach a leader long after they were completed and
+ * acknowledged.
  */
 function lateCopies(random: Prng, plan: Plan): ReturnType<Shape> {
   const machines = plan.machines.slice(0, 3);
@@ -303,7 +303,7 @@ function lateCopies(random: Prng, plan: Plan): ReturnType<Shape> {
   ]);
   const operations = rounds.flatMap((roundMs) =>
     clients.flatMap((_, client) =>
-      // One that is late, and some that acknowledge it.
+      // The first request is delayed; the later ones acknowledge its response.
       [20, 1_000, 1_200, 2_300, 2_500, 4_000].map((afterMs): PlannedOperation => {
         const key = `key/${random.integer(0, 3)}`;
         const atMs = roundMs + afterMs + random.integer(0, 60);
@@ -321,7 +321,10 @@ function lateCopies(random: Prng, plan: Plan): ReturnType<Shape> {
   };
 }
 
-/** Segments are small and soon removed, and power fails between what is done to files and to folders then. */
+/**
+ * WAL segments are small and soon deleted, and power fails between the file and directory operations
+ * involved.
+ */
 function cuts(random: Prng, plan: Plan): ReturnType<Shape> {
   const { machines, safetyMs, knobs } = plan;
   const faults: Fault[] = [];
@@ -338,7 +341,7 @@ function cuts(random: Prng, plan: Plan): ReturnType<Shape> {
   return { faults, operations, knobs: { ...knobs, ...short } };
 }
 
-/** The leader's disk hangs under a write, while so many reads come that it hardly ever has nothing to do. */
+/** The leader's disk hangs during a write, while a stream of reads keeps the leader busy. */
 function hungReads(random: Prng, plan: Plan): ReturnType<Shape> {
   const rounds = [4_000, 9_000, 14_000];
   const hangs = rounds.map((atMs): Fault => {
@@ -363,9 +366,9 @@ function hungReads(random: Prng, plan: Plan): ReturnType<Shape> {
 }
 
 /**
- * Versions meet. Members begin with an older or a newer one, are renewed one after the other, now and then
- * set back, and somebody asks again and again to raise the cluster, which must wait for the last of them. Who
- * is away meanwhile may come back with the older one, and may need a snapshot then.
+ * A rolling upgrade. Members start with the old or the new version, are upgraded one by one and sometimes
+ * downgraded. Repeated format upgrade requests must wait for the last member. A member that is down meanwhile
+ * may return with the old version, and may need a snapshot.
  */
 function versions(random: Prng, plan: Plan): ReturnType<Shape> {
   const { safetyMs } = plan;
@@ -392,9 +395,9 @@ function versions(random: Prng, plan: Plan): ReturnType<Shape> {
     if (atMs < lastMs || atMs > raiseMs) faults.push(raise(atMs));
   }
   if (isRaised) faults.push(...setBackUnderRaise(random, machines.length, raiseMs));
-  // One that was never renewed is away while somebody asks.
+  // A member that was never upgraded is down during the request.
   else faults.push(crash(random, { atMs: raiseMs - 300, node: late, machine: 'kill', downMs: 1_500 }));
-  // Away for a while; some come back as the older one.
+  // Members go down for a while, and some return with the old version.
   for (let atMs = raiseMs + 4_500; atMs < safetyMs - 3_000; atMs += random.integer(1_500, 4_000)) {
     const node = random.integer(0, machines.length - 1);
     if (random.chance(0.5)) faults.push(crash(random, { atMs, node, downMs: random.integer(500, 2_500) }));
@@ -407,9 +410,9 @@ function versions(random: Prng, plan: Plan): ReturnType<Shape> {
 }
 
 /**
- * A member loses power unnoticed just before the cluster is raised, and comes back with the older software
- * before that is committed, since the disks of the others stand still: the leader cannot refuse it yet, and
- * sends it what it must not take.
+ * A member loses power unnoticed just before the format upgrade, and returns with the old software while
+ * stalled disks keep the upgrade from committing. The leader cannot reject it yet, and sends it an entry that
+ * it must not accept.
  */
 function setBackUnderRaise(random: Prng, nodes: number, raiseMs: number): Fault[] {
   const leader = random.integer(0, nodes - 1);
@@ -441,7 +444,7 @@ function crash(random: Prng, facts: Pick<Crash, 'atMs' | 'node'> & Partial<Crash
   };
 }
 
-/** As many requests as a plan may have, most of them writes. */
+/** Generates three workloads and returns the largest. */
 function busy(random: Prng, { clients, safetyMs }: Plan): PlannedOperation[] {
   const rounds = Array.from({ length: 3 }, () => planOperations(random, clients, safetyMs, []));
   return rounds.sort((a, b) => b.length - a.length)[0] ?? [];

@@ -1,6 +1,5 @@
-// The steps by which a plan becomes smaller or plainer, each a function from a plan to a sound plan: what
-// refers to something that is left out is left out with it, and positions stay right. Knows no kind of fault
-// by name. Nothing here runs a plan.
+// The shrinker's plan transformations. Each returns a valid plan: references to a removed part are removed
+// with it, and indexes are adjusted. No fault kind is named here, and nothing here runs a plan.
 
 import { checkAtlas } from './fault-atlas.js';
 import { endOf, ruleOf } from './fault-rules.js';
@@ -8,7 +7,7 @@ import type { CorePlan, Fault, Way } from './faults.js';
 import type { Knobs, LeaseholderPlan, Plan, WatcherPlan } from './plan.js';
 import { ordinaryReplication } from './timings.js';
 
-/** The plan with everything healed from `safetyMs` on. */
+/** Ends the plan's safety phase at `safetyMs`. */
 export function endingAt(plan: Plan, safetyMs: number): Plan {
   const faults = plan.faults.filter(({ atMs }) => atMs < safetyMs).flatMap((fault) => cutAt(fault, safetyMs));
   const operations = plan.operations.filter(({ atMs }) => atMs < safetyMs);
@@ -16,10 +15,10 @@ export function endingAt(plan: Plan, safetyMs: number): Plan {
   return { ...plan, safetyMs, faults, operations, ...guests };
 }
 
-/** What clients do beside their operations. */
+/** A workload that runs alongside a client's operations. */
 type Guest = WatcherPlan | LeaseholderPlan;
 
-/** What becomes of watchers and leaseholders, in a plan that has some. */
+/** Applies `change` to the plan's watchers and leaseholders, if it has any. */
 function guestsOf(
   { watchers, leaseholders }: Plan,
   change: <G extends Guest>(guests: readonly G[]) => readonly G[],
@@ -30,7 +29,7 @@ function guestsOf(
   };
 }
 
-/** The fault as far as it goes on before a time; nothing where it makes no sense cut short. */
+/** Truncates the fault at `timeMs`, or drops it if it cannot end early. */
 function cutAt(fault: Fault, timeMs: number): Fault[] {
   const { mayEndEarly } = ruleOf(fault);
   const endMs = endOf(fault);
@@ -43,7 +42,7 @@ function endingWith(fault: Fault, endMs: number): Fault {
   return { ...fault, [ruleOf(fault).end]: endMs } as Fault;
 }
 
-/** The plan without a client, by position, and all it does. */
+/** Removes the client at this index, and everything it does. */
 export function withoutClient(plan: Plan, client: number): Plan {
   const name = plan.clients[client]?.name ?? '';
   return {
@@ -61,13 +60,12 @@ export function withoutClient(plan: Plan, client: number): Plan {
   };
 }
 
-/** The fields of faults that name a machine by its position. */
+/** The fault fields that hold a machine index. */
 const machineFields = ['node', 'replaces', 'by'] as const;
 
 /**
- * The plan without a machine, also a spare one, by position, and all that befalls it. `undefined` when that
- * is no sound plan: the last machine, a core that is no majority any more, or more damage than so few can
- * survive.
+ * Removes the machine (or spare) at this index, and its faults. Returns `undefined` if that leaves no
+ * machine, a core without a majority, or more corruption than the cluster can survive.
  */
 export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   const { core: planned, ...rest } = plan;
@@ -97,7 +95,7 @@ function coreWithout({ nodes, others }: CorePlan, removed: number): CorePlan {
   };
 }
 
-/** The values of a plan that nobody turned. */
+/** The baseline values of the varied settings. */
 const ordinaryKnobs: Partial<Knobs> = {
   ...ordinaryReplication,
   entryCacheBytesMax: 33_554_432,
@@ -111,7 +109,7 @@ const electionKnobs: readonly string[] = [
   'electionTimeoutMsMax',
 ];
 
-/** Present only where they are turned. */
+/** Optional settings, present only when a plan varies them. */
 const rareKnobs = [
   'heartbeatIntervalMs',
   'electionTimeoutMsMin',
@@ -125,10 +123,7 @@ const rareKnobs = [
   'certificates',
 ] as const satisfies readonly (keyof Knobs)[];
 
-/**
- * Each gives the plainer plans that differ from the given one in one thing; none when there is nothing left
- * to do.
- */
+/** Each step returns the plans that are simpler than the given one in one respect, if any. */
 export const plainer: readonly ((plan: Plan) => Plan[])[] = [
   plainCore,
   calmer,
@@ -153,7 +148,7 @@ function calmer(plan: Plan): Plan[] {
   ];
 }
 
-/** Everything heals. */
+/** Heals every node. */
 function plainCore(plan: Plan): Plan[] {
   const { core, ...rest } = plan;
   return core === undefined ? [] : [rest];
@@ -168,7 +163,7 @@ function plainKnobs(plan: Plan): Plan[] {
     return { ...plan, knobs: Object.fromEntries(kept) as unknown as Knobs };
   };
   return [
-    // The three times of an election belong together.
+    // The three election timing settings are removed together.
     ...(present.size > 1 ? [without(present)] : []),
     ...(present.has('electionTimeoutMsMin') ? [without(new Set(electionKnobs))] : []),
     ...[...present].filter((name) => !electionKnobs.includes(name)).map((name) => without(new Set([name]))),
@@ -191,7 +186,7 @@ function fewerLeaseholders(plan: Plan): Plan[] {
   return leaseholders.map((_, at) => ({ ...plan, leaseholders: leaseholders.toSpliced(at, 1) }));
 }
 
-/** Fewer watchers, and such as read at once and stay in their process. */
+/** Removes a watcher, or makes it read immediately and never restart. */
 function plainWatchers(plan: Plan): Plan[] {
   const { watchers = [] } = plan;
   const fewer = watchers.map((_, at) => ({ ...plan, watchers: watchers.toSpliced(at, 1) }));
@@ -202,7 +197,7 @@ function plainWatchers(plan: Plan): Plan[] {
   return [...fewer, ...plain];
 }
 
-/** Clients that ask one thing at a time, and have no names. */
+/** Reduces a client's concurrency to 1, or makes it anonymous. */
 function plainClients(plan: Plan): Plan[] {
   return plan.clients.flatMap((client, position) => {
     const { user, ...nameless } = client;
@@ -214,7 +209,7 @@ function plainClients(plan: Plan): Plan[] {
   });
 }
 
-/** Longest value that is still ordinary, bytes. */
+/** The largest value size that needs no shrinking. */
 const ordinaryValueBytes = 16;
 
 function plainOperations(plan: Plan): Plan[] {
@@ -228,7 +223,7 @@ function plainOperations(plan: Plan): Plan[] {
   });
 }
 
-/** Without one step of a transaction; nothing is left of one without its last. */
+/** Removes one step of a transaction, or the transaction if that was its only step. */
 function fewerSteps(plan: Plan): Plan[] {
   const { operations } = plan;
   return operations.flatMap((operation, i) => {
@@ -256,7 +251,7 @@ function eachFault(plan: Plan, plainerOf: (fault: Fault) => Fault[]): Plan[] {
   );
 }
 
-/** More ways than this are not tried one by one. */
+/** Faults with more routes than this are not shrunk route by route. */
 const waysTriedMax = 12;
 
 function fewerWays(fault: Fault): Fault[] {
@@ -265,7 +260,7 @@ function fewerWays(fault: Fault): Fault[] {
   return ways.map((_, i) => ({ ...fault, ways: ways.toSpliced(i, 1) }) as Fault);
 }
 
-/** Times below this are short enough. */
+/** Durations up to this are not shrunk further. */
 const shortMs = 100;
 
 function shorter(fault: Fault): Fault[] {
@@ -284,7 +279,7 @@ function shorter(fault: Fault): Fault[] {
   return candidates;
 }
 
-/** Without the ways from or to a host; faults that have none left are dropped. */
+/** Removes the routes from and to a host, and drops faults that have none left. */
 function withoutHost(faults: readonly Fault[], host: string): Fault[] {
   return faults.flatMap((fault) => {
     const ways = waysOf(fault);
@@ -295,7 +290,7 @@ function withoutHost(faults: readonly Fault[], host: string): Fault[] {
   });
 }
 
-/** Without the faults of a machine or client that is taken out; those of later ones have moved. */
+/** Drops the faults of a removed machine or client, and adjusts the indexes of later ones. */
 function withoutPosition(
   faults: readonly Fault[],
   field: (typeof machineFields)[number] | 'client',
@@ -312,7 +307,7 @@ function waysOf(fault: Fault): readonly Way[] | undefined {
   return 'ways' in fault ? fault.ways : undefined;
 }
 
-/** A position after another one was taken out. */
+/** Adjusts an index after another element was removed. */
 function moved(position: number, removed: number): number {
   return position > removed ? position - 1 : position;
 }

@@ -1,6 +1,5 @@
-// A stranger at the door, and terms that are wrong by a bit, in a few of a hundred runs and whatever else
-// goes wrong there: a plan that was drawn to its end gets them on top, from a stream of their own, and all
-// other plans stay as they are.
+// Adds an unauthenticated attacker and bit flips in terms to a few percent of the plans. They are added to a
+// finished plan from a separate random stream, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
 import { forgeries } from '../world/stranger/forgeries.js';
@@ -8,15 +7,15 @@ import type { Fault } from './faults.js';
 import type { Plan } from './plan.js';
 
 const share = 0.04;
-/** Nobody's name. */
+/** A name that no member has. */
 const noMember = 'n99';
-/** He comes when there is a cluster; in some runs while it is formed. */
+/** The attacker usually starts after the bootstrap, and in some runs during it. */
 const formedMs = 2_500;
 
-/** The plan, mostly as it is. */
+/** Adds the attacker to some plans. */
 export function withStranger(random: Prng, plan: Plan): Plan {
   const { machines, spares, safetyMs } = plan;
-  // To who is about to join an address is all there is to believe, as to those who form a cluster.
+  // Skip plans with joins: a joining node, like a bootstrapping one, has only the address to trust.
   if (!random.chance(share) || machines.length < 2 || spares !== undefined) return plan;
   const names = machines.map(({ name }) => name);
   const faults: Fault[] = [];
@@ -34,7 +33,7 @@ export function withStranger(random: Prng, plan: Plan): Plan {
       atMs = untilMs;
     }
   }
-  // Somebody is away for a while, so that he has a place to answer at; not where a run counts elections.
+  // Take a node down so that the attacker can impersonate it, unless the run limits elections.
   if (plan.steady === undefined) {
     const atMs = random.integer(formedMs + 500, safetyMs - 3_000);
     const node = random.integer(0, names.length - 1);

@@ -1,6 +1,5 @@
-// How long members of a run wait for each other, and how much they send at once. At the production defaults
-// most of a run is quiet between two elections, so most runs have shorter times: what elections meet is
-// drawn far more often then.
+// Chooses a run's timeouts and batch sizes. With production defaults a run is mostly idle between elections,
+// so most runs use shorter timeouts to exercise elections more often.
 
 import type { Prng } from '../../base/prng.js';
 import { defaultRaftConfig } from '../../raft/config.js';
@@ -10,7 +9,7 @@ export type Timing = Required<
   Pick<Knobs, 'heartbeatIntervalMs' | 'electionTimeoutMsMin' | 'electionTimeoutMsMax' | 'diskHungMs'>
 >;
 
-/** How much is sent, in flight and applied at once when nobody turned it. */
+/** The baseline limits on how much is sent, in flight and applied at once. */
 export const ordinaryReplication: Partial<Knobs> = {
   segmentBytes: 262_144,
   appendEntriesMax: 512,
@@ -20,15 +19,15 @@ export const ordinaryReplication: Partial<Knobs> = {
   applyBytesMax: 4_194_304,
 };
 
-/** Many elections, none for want of time in a world without faults; what shapes and dramas are timed for. */
+/** Fast elections, but no spurious ones without faults. Scenarios and compound faults assume this timing. */
 export const briskTiming: Timing = timing(50, 300, 600);
-/** Elections for want of time, unless messages and syncs are quick. */
+/** Causes spurious elections unless messages and syncs are fast. */
 export const quickTiming: Timing = timing(50, 150, 300);
 
 /**
- * The timing of a run; empty for the production defaults. Some election timeouts are near the heartbeat,
- * where validateRaftConfig still allows them: not below what messages and syncs take in this world, since
- * nobody promises a stable leader there.
+ * Picks a run's timing; empty for the production defaults. Some election timeouts are as close to the
+ * heartbeat interval as `validateRaftConfig` allows, but never below the run's message and sync latency,
+ * where no stable leader is guaranteed.
  */
 export function drawTiming(random: Prng, isQuick: boolean): Partial<Timing> {
   const lot = random.fraction();
@@ -39,7 +38,7 @@ export function drawTiming(random: Prng, isQuick: boolean): Partial<Timing> {
 }
 
 /**
- * In half of the runs a process asks for pre-votes soon after its start: by as much sooner as the default.
+ * In half of the runs a process starts a pre-vote early after its start, by the same ratio as in production.
  */
 export function withEarlyElections(random: Prng, plan: Plan): Plan {
   if (random.chance(0.5)) return plan;
@@ -48,7 +47,7 @@ export function withEarlyElections(random: Prng, plan: Plan): Plan {
   return { ...plan, knobs: { ...plan.knobs, startElectionMsMin: Math.ceil(scale * startElectionMsMin) } };
 }
 
-/** A disk that takes as long as an election hangs: in the product it may take longer. */
+/** A disk counts as hung after one election timeout, which is stricter than in production. */
 function timing(heartbeatIntervalMs: number, min: number, max: number): Timing {
   return { heartbeatIntervalMs, electionTimeoutMsMin: min, electionTimeoutMsMax: max, diskHungMs: min };
 }

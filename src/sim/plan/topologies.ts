@@ -1,36 +1,36 @@
-// Shapes of broken networks as lists of directed ways that are cut. Any list is possible; these are the ones
-// that have a name because some system once did not survive them. Pure.
+// Builds network partitions as lists of directed routes to cut. A plan may cut any list; these topologies are
+// the ones that have broken real systems. Pure.
 
 import { assertNever } from '../../base/assert.js';
 import type { Prng } from '../../base/prng.js';
 import { theFollowers, theLeader, type Way } from './faults.js';
 
-/** Whom a shape is drawn over, by name. */
+/** The host names from which a partition is built. */
 export interface Hosts {
   readonly nodes: readonly string[];
   readonly clients: readonly string[];
 }
 
-/** Two sides, drawn at random, that cannot reach each other. */
+/** Splits the hosts into two random sides that cannot reach each other. */
 export function split(random: Prng, hosts: readonly string[]): Way[] {
   const left = hosts.filter(() => random.chance(0.5));
   const right = hosts.filter((name) => !left.includes(name));
   return left.flatMap((a) => right.flatMap((b) => bothWays(a, b)));
 }
 
-/** As `split`, with a size of the smaller side that is as likely as any other. */
+/** Like `split`, but the size of the smaller side is uniformly distributed. */
 export function splitBySize(random: Prng, hosts: readonly string[]): Way[] {
   const shuffled = shuffle(random, hosts);
   const size = random.integer(1, Math.max(1, Math.floor(hosts.length / 2)));
   return shuffled.slice(0, size).flatMap((a) => shuffled.slice(size).flatMap((b) => bothWays(a, b)));
 }
 
-/** One node without the others; its clients still reach it. */
+/** Isolates one node from the other nodes. Clients still reach it. */
 export function isolate(lonely: string, nodes: readonly string[]): Way[] {
   return nodes.filter((name) => name !== lonely).flatMap((name) => bothWays(lonely, name));
 }
 
-/** One node that hears nothing from some others, or is not heard by them. */
+/** One node cannot receive from some others, or cannot send to them. */
 export function oneWay(random: Prng, nodes: readonly string[]): Way[] {
   const node = random.pick(nodes);
   const others = nodes.filter((name) => name !== node && random.chance(0.8));
@@ -38,14 +38,14 @@ export function oneWay(random: Prng, nodes: readonly string[]): Way[] {
   return others.map((name) => (outward ? [node, name] : [name, node]));
 }
 
-/** Each way by itself, cut or not. */
+/** Cuts each route independently at random. */
 export function patchwork(random: Prng, nodes: readonly string[]): Way[] {
   return nodes.flatMap((a) => nodes.filter((b) => a !== b && random.chance(0.25)).map((b): Way => [a, b]));
 }
 
 /**
- * The leader alone on one side, or, of five and more, with one of its followers; each client on its side, on
- * the other one, or where it reaches both.
+ * Isolates the leader, or with five or more nodes the leader and one follower. Each client reaches one side
+ * or both.
  */
 export function leaderAlone(random: Prng, hosts: Hosts): Way[] {
   const { nodes, clients } = hosts;
@@ -59,7 +59,7 @@ export function leaderAlone(random: Prng, hosts: Hosts): Way[] {
   ];
 }
 
-/** The leader and a node, which may be the leader itself, without the others. */
+/** Isolates the leader and one random node, which may be the leader itself. */
 function leaderWithOne(random: Prng, { nodes, clients }: Hosts): Way[] {
   const companion = random.pick(nodes);
   const others = nodes.filter((name) => name !== companion);
@@ -71,7 +71,7 @@ function leaderWithOne(random: Prng, { nodes, clients }: Hosts): Way[] {
   ];
 }
 
-/** The leader without its clients, and with all of its followers. */
+/** Cuts the leader off from clients, but not from its followers. */
 export function leaderWithoutClients(random: Prng, { clients }: Hosts): Way[] {
   const cutOff = clients.filter(() => random.chance(0.7));
   return cutOff.flatMap((name): Way[] => {
@@ -85,8 +85,8 @@ export type Topology = 'star' | 'ring' | 'chain' | 'bridge';
 export const topologies: readonly Topology[] = ['star', 'ring', 'chain', 'bridge'];
 
 /**
- * `star`: all reach the one in the middle only; `ring`, `chain`: each reaches its neighbours only; `bridge`:
- * two groups that share one node. Who is where is drawn.
+ * `star`: each node reaches only the hub. `ring`, `chain`: each reaches only its neighbours. `bridge`: two
+ * groups share one node. Positions are random.
  */
 export function topologyWays(random: Prng, topology: Topology, nodes: readonly string[]): Way[] {
   const order = shuffle(random, nodes);
@@ -112,12 +112,15 @@ export function topologyWays(random: Prng, topology: Topology, nodes: readonly s
   );
 }
 
-/** Every way between two lists of hosts, in both directions. */
+/** All routes between two lists of hosts, in both directions. */
 export function waysBetween(left: readonly string[], right: readonly string[]): Way[] {
   return left.flatMap((a) => right.filter((b) => b !== a).flatMap((b) => bothWays(a, b)));
 }
 
-/** Some ways between nodes, at least one of those that there are; also to clients when there is one node. */
+/**
+ * Picks at least one route between nodes. Client routes are sometimes included, and always in a single-node
+ * cluster.
+ */
 export function someWays(random: Prng, { nodes, clients }: Hosts): Way[] {
   const all = [
     ...nodes.flatMap((a) => nodes.filter((b) => a !== b).map((b): Way => [a, b])),

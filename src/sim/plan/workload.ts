@@ -1,5 +1,5 @@
-// What clients ask in a run. Keys are few, so that operations meet; the first requests come before the
-// cluster is formed, so that they have to wait or to fail honestly.
+// Generates the clients and their operations. There are few keys, so that operations conflict. The first
+// requests come before the bootstrap, so they must wait or fail with an accurate error.
 
 import { Prng } from '../../base/prng.js';
 import { theLeader, type Fault } from './faults.js';
@@ -19,10 +19,12 @@ export function planClients(random: Prng): ClientPlan[] {
   return clients.map((client, i) => (i === 0 ? { ...client, compactsEveryMs } : client));
 }
 
-/** How soon after a moment requests come: within the time that a leader without a quorum goes on. */
+/**
+ * The window for requests clustered after a fault: within the time that a leader survives without a quorum.
+ */
 const closeMs = 300;
 
-/** Long runs ask less in a second: what they are for is time, not work. */
+/** Runs longer than this use a lower request rate, because they test elapsed time, not load. */
 const longRunMs = 100_000;
 
 export function planOperations(
@@ -35,7 +37,8 @@ export function planOperations(
   const keys = Array.from({ length: random.integer(2, 8) }, (_, i) => `key/${i}`);
   const readShare = random.pick([0.2, 0.5, 0.7]);
   const valueBytesMax = random.pick([16, 16, 300, 20_000]);
-  // Where something breaks or heals is where old and new meet: in half of the runs most requests come there.
+  // In half of the runs, most requests cluster where a fault starts or ends, because bugs hide in those
+  // transitions.
   const moments = random.chance(0.5) ? drawMoments(random, faults, safetyMs) : [];
   const operations: PlannedOperation[] = [];
   for (const client of clients.keys()) {
@@ -58,7 +61,8 @@ export function planOperations(
 }
 
 /**
- * In half of the runs some puts are transactions. Draws for itself: what is drawn after it stays as it is.
+ * In half of the runs, turns some puts into transactions. Uses its own generator so that later draws are
+ * unaffected.
  */
 function withTwins(operations: readonly PlannedOperation[]): PlannedOperation[] {
   const random = new Prng(operations.length);
@@ -69,8 +73,8 @@ function withTwins(operations: readonly PlannedOperation[]): PlannedOperation[] 
 }
 
 /**
- * When a cut begins or ends, a crash or pause begins, and just before damage: what is newest then is not yet
- * in the store.
+ * The times at which a cut starts or ends, or a crash or pause starts. Also just before corruption, so that
+ * the newest writes are not in the store yet.
  */
 function momentsOf(faults: readonly Fault[], safetyMs: number): number[] {
   return faults
@@ -82,9 +86,9 @@ function momentsOf(faults: readonly Fault[], safetyMs: number): number[] {
     .filter((atMs) => atMs > 0 && atMs < safetyMs);
 }
 
-/** Few of them in some runs, so that many requests meet at each. */
+/** Picks the times to cluster requests at. Some runs pick few, so that many requests coincide. */
 function drawMoments(random: Prng, faults: readonly Fault[], safetyMs: number): readonly number[] {
-  // A leader that is cut off answers, and is succeeded, for less than an election timeout.
+  // Prefer leader isolations: the old leader keeps responding for less than an election timeout.
   const depositions = faults.filter(
     (fault) => fault.kind === 'cut' && fault.ways.some(([from]) => from === theLeader.name),
   );
@@ -96,19 +100,19 @@ function drawMoments(random: Prng, faults: readonly Fault[], safetyMs: number): 
 
 /** The share of the plans that has transactions on lists, sets and counters. */
 const transactionsShare = 0.4;
-/** Lists are read whole, and grow with each. */
+/** Bounded because every read returns a whole list, and lists only grow. */
 const transactionsMax = 150;
 
 interface Topic {
   readonly keys: readonly string[];
   readonly write: StepKind;
-  /** Of one transaction; on lists and counters each has a key of its own. */
+  /** Per transaction. On lists and counters each step uses a different key. */
   readonly stepsMax: number;
 }
 
 /**
- * Before all other keys: what reads a range of those sees none of these. Lists are few, so that transactions
- * on several of them meet in more than one.
+ * These keys sort before all others, so range reads never see them. There are few lists, so that transactions
+ * overlap in more than one.
  */
 const topics = {
   list: {
@@ -121,8 +125,8 @@ const topics = {
 } as const satisfies Partial<Record<StepKind, Topic>>;
 
 /**
- * The plan with transactions between its operations, or as it is. All clients ask at the same moments, so
- * that they meet; these are moments of other requests, and so more of them where something breaks.
+ * Adds transactions to some plans. All clients start theirs at the same times, so that they conflict. The
+ * times are those of other requests, and so cluster around faults.
  */
 export function withTransactions(random: Prng, plan: Plan): Plan {
   const { operations, clients } = plan;
@@ -153,7 +157,7 @@ function drawTransaction(
     return { op: random.chance(0.6) ? write : read, key: keys[(first + i) % keys.length] ?? keys[0] };
   });
   const ordinary = { condition: 'any', valueBytes: 16 } as const;
-  // What is incremented where it is shows whether a repeat counts again; a compare would refuse that.
+  // Counters are always incremented on the server, because a compare would hide a duplicated retry.
   const readsFirst = read === 'list' && random.chance(readsFirstShare);
   return { atMs, client, kind: 'transaction', key: keys[first] ?? keys[0], ...ordinary, steps, readsFirst };
 }

@@ -1,7 +1,6 @@
-// The healed phase: with everything working again among the core, and everything else as wrong as before, the
-// core must come to rest by itself. There is a leader soon, every client can read and write anew, all members
-// of the core have the same log, the same applied index and the same state, and then no election is held
-// without need.
+// Checks liveness in the healed phase, when the core works again and the other nodes stay faulty. The core
+// must soon have a leader, every client must be able to read and write, and all core members must reach the
+// same log, applied index and state. After that there must be no needless election.
 
 import type { Violations } from '../checkers/violations.js';
 import type { Machine } from '../world/machine/machine.js';
@@ -12,11 +11,11 @@ export interface ConvergenceOptions {
   readonly scheduler: Scheduler;
   readonly violations: Violations;
   readonly machines: readonly Machine[];
-  /** Those that must come to rest, as of now. */
+  /** The machines that must converge, under the current membership. */
   readonly core: () => readonly Machine[];
-  /** What is still to change of who they are; `undefined`: nothing is. */
+  /** Describes a pending membership change; `undefined` if there is none. */
   readonly changeToCome: () => string | undefined;
-  /** Whose leadership lasts: not that of a node whose links open and shut for ever. */
+  /** Whether the machine can be a stable leader. A node with flapping links cannot. */
   readonly mayLead: (machine: Machine) => boolean;
   readonly clients: readonly ClientWorkload[];
   readonly beginMs: number;
@@ -24,16 +23,13 @@ export interface ConvergenceOptions {
 }
 
 const pollUs = 100_000;
-/**
- * What is no election takes this long at most: to notice that a link is dead, or that a disk has room again,
- * and to connect anew.
- */
+/** Extra time for everything but elections: detecting a dead link or freed disk space, and reconnecting. */
 const patienceMs = 4_000;
-/** A leader is there after so many largest election timeouts, … */
+/** A leader must exist within this many maximum election timeouts. */
 const leaderTimeouts = 10;
-/** … each client has read and written after so many, … */
+/** Each client must have read and written within this many maximum election timeouts. */
 const answerTimeouts = 20;
-/** … and nothing stirs for so many after convergence. */
+/** After convergence, the term must not change for this many maximum election timeouts. */
 const quietTimeouts = 20;
 
 export class ConvergenceChecker {
@@ -41,7 +37,7 @@ export class ConvergenceChecker {
   private leaderSeen = false;
   private probesAnswered = 0;
   private convergedTerm = 0;
-  /** When everything was at rest for the first time; microseconds. */
+  /** When the core first converged. */
   convergedAtUs: number | undefined;
 
   constructor(options: ConvergenceOptions) {
@@ -50,19 +46,19 @@ export class ConvergenceChecker {
     scheduler.schedule(beginMs * 1000 + pollUs, 'workload', undefined, () => this.poll());
   }
 
-  /** At rest, and quiet since. */
+  /** Whether the core has converged and the quiet period has passed. */
   get isOver(): boolean {
     if (this.convergedAtUs === undefined) return false;
     const { scheduler, electionTimeoutMsMax } = this.options;
     return scheduler.nowUs >= this.convergedAtUs + quietTimeouts * electionTimeoutMsMax * 1000;
   }
 
-  /** Also later: a lease that ends makes an entry, which one member has before the others. */
+  /** Whether the core is converged right now. A lease expiry can add an entry after the first convergence. */
   get isAtRest(): boolean {
     return this.unrest() === undefined;
   }
 
-  /** To be called when the time is over. */
+  /** Call at the end of the run. */
   finish(): void {
     const { violations, clients, machines } = this.options;
     if (this.convergedAtUs === undefined) {
@@ -113,7 +109,7 @@ export class ConvergenceChecker {
     violations.add('availability', 'cluster', message);
   }
 
-  /** Reads, writes something new and reads it back, until all of it succeeds. */
+  /** Reads, writes a new value and reads it back, retrying until all three succeed. */
   private probe(client: ClientWorkload, key: string): void {
     client.run({ kind: 'get', key }, (early) => {
       if (early.result?.kind !== 'read') return this.probe(client, key);
@@ -132,7 +128,7 @@ export class ConvergenceChecker {
     return Math.max(...this.options.core().map(({ node }) => node?.raft?.currentTerm ?? 0));
   }
 
-  /** Whom the whole core follows; it need not be of the core. */
+  /** The leader that the whole core follows. It may be outside the core. */
   private leader(): Machine | undefined {
     const { machines, core } = this.options;
     const followed = new Set(core().map(({ node }) => node?.raft?.leaderId));
@@ -142,7 +138,7 @@ export class ConvergenceChecker {
     return leader?.node?.raft?.role === 'leader' ? leader : undefined;
   }
 
-  /** Why the members of the core are not all in the same state; `undefined` when they are. */
+  /** Describes why the core has not converged; `undefined` if it has. */
   private unrest(): string | undefined {
     const core = this.options.core();
     const leader = this.leader();

@@ -1,6 +1,5 @@
-// Counts the rare things that a run should meet now and then (marks.ts says what each is). They are seen in
-// the events of a node, what the core is given and answers, and what leaves a node; never by a hook in the
-// code under test.
+// Counts the coverage points defined in marks.ts. They are derived from node events, Raft inputs and outputs,
+// and outgoing frames, so the code under test needs no hooks.
 
 import { assertNever } from '../../base/assert.js';
 import type { Input, Output } from '../../raft/io.js';
@@ -9,7 +8,7 @@ import type { EventOf, NodeEvent, NodeEventKind } from '../../server/events.js';
 import type { PeerFrame } from '../../wire/peers/frames.js';
 import type { MarkName } from './marks.js';
 
-/** The mark that an event stands for; of an event that is one only sometimes, when. */
+/** Maps each node event to its coverage point, or to a function if that depends on the event's fields. */
 const eventMarks: {
   readonly [K in NodeEventKind]?: MarkName | ((event: EventOf<K>) => MarkName | undefined);
 } = {
@@ -38,14 +37,14 @@ function markOf(event: NodeEvent): MarkName | undefined {
 
 export class CoverageMarks {
   private readonly count: (mark: MarkName) => void;
-  /** Who sent each node a snapshot last. */
+  /** The last node that sent each node a snapshot. */
   private readonly lastSender = new Map<string, string>();
 
   constructor(count: (mark: MarkName) => void) {
     this.count = count;
   }
 
-  /** A node told what happens in it; `raft` is its core, when it has one. */
+  /** Handles a node event. `raft` is the node's Raft instance, if it has one. */
   happened(event: NodeEvent, raft: Raft | undefined): void {
     const mark = markOf(event);
     if (mark !== undefined) this.count(mark);
@@ -54,7 +53,7 @@ export class CoverageMarks {
     if (raft.lastIndex > raft.commitIndex) this.count('snapshot over an uncommitted tail');
   }
 
-  /** A frame leaves `from` for `to`. */
+  /** Handles a frame sent from `from` to `to`. */
   sent(from: string, to: string, frame: PeerFrame): void {
     switch (frame.kind) {
       case 'snapshotOffer':
@@ -82,7 +81,7 @@ export class CoverageMarks {
     }
   }
 
-  /** The core of a node did a step. `before`: its role and commit index before that. */
+  /** Handles a Raft step. `before` has the role and commit index before it. */
   stepped(
     raft: Raft,
     before: { role: Raft['role']; commitIndex: number },

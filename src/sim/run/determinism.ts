@@ -1,20 +1,18 @@
-// Whether a plan means the same each time it is run: runs it again and compares. A simulator whose runs
-// differ proves nothing, since no failure can be repeated; and the usual cause, state that outlives a run or
-// a look at the real clock, is a bug of its own. The hash over all events tells whether two runs differ, a
-// bounded list of checkpoints tells about where, and two more runs tell the first event that differs.
+// Checks that a plan is deterministic by running it again. Otherwise failures could not be reproduced, and
+// the usual causes (state that outlives a run, or reading the real clock) are bugs themselves. The run hash
+// shows whether two runs differ, checkpoints show roughly where, and two more runs find the first differing
+// event.
 
 import type { Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
 import type { ScheduledEvent } from '../world/scheduler.js';
 import { runSimulation, type SimulationOptions, type SimulationResult } from './simulator.js';
 
-/** Where two runs of one plan parted. */
+/** Where two runs of one plan diverged. */
 export interface Divergence {
-  /** Events that both runs had in common, at least. */
+  /** A lower bound on the number of events that both runs share. */
   readonly eventsEqual: number;
-  /**
-   * The first event that differed, as each run had it; `undefined` when they parted in another place again.
-   */
+  /** The first differing event in each run; `undefined` if the repeated runs diverged somewhere else. */
   readonly first: { readonly one: string; readonly other: string } | undefined;
   /** The hashes of the whole runs. */
   readonly hashes: readonly [string, string];
@@ -22,10 +20,10 @@ export interface Divergence {
 
 type Run = (plan: Plan, options: SimulationOptions) => SimulationResult;
 
-/** Most checkpoints kept of a run; twice as far apart each time the list is full. */
+/** When this many checkpoints are stored, every other one is dropped and the interval doubles. */
 const checkpointsMax = 1_024;
 
-/** The hash after every so many events of a run, from its beginning to its end, in bounded memory. */
+/** Records the run hash at regular event intervals, in bounded memory. */
 export class Checkpoints implements SimulationObserver {
   /** Events between two checkpoints. */
   interval = 64;
@@ -43,8 +41,8 @@ export class Checkpoints implements SimulationObserver {
 }
 
 /**
- * Runs the plan again after `before`, its first result. `undefined` when both are the same; otherwise where
- * they part, for which it is run up to four times more. `run`: the simulator.
+ * Runs the plan again and compares with the result `before`. Returns `undefined` if they match; otherwise
+ * locates the divergence with up to four more runs. `run` is the simulator.
  */
 export function findDivergence(
   plan: Plan,
@@ -66,7 +64,7 @@ export function findDivergence(
   return { eventsEqual: eventsEqual + (first?.position ?? 0), first, hashes };
 }
 
-/** The describing lines of some events of a run, from the one after `skipped` on. */
+/** Describes `count` events of a run, after skipping the first `skipped`. */
 class EventList implements SimulationObserver {
   readonly events: string[] = [];
   private readonly skipped: number;
@@ -87,7 +85,7 @@ class EventList implements SimulationObserver {
 }
 
 function commonEvents(one: Checkpoints, other: Checkpoints): number {
-  // Both lists double at the same counts; one that is longer by a doubling is compared at its own distance.
+  // One list may have doubled its interval once more, so compare at the larger interval.
   const interval = Math.max(one.interval, other.interval);
   let common = 0;
   for (;;) {

@@ -1,5 +1,5 @@
-// Carries out the faults of a plan at their times. At the end of the safety phase it heals the core and
-// leaves everything else as wrong as the plan says, for ever.
+// Injects a plan's faults at their scheduled times. At the end of the safety phase it heals the core, and
+// gives the other nodes their permanent faults.
 
 import { assertNever } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
@@ -32,23 +32,23 @@ export interface PausableClient {
   readonly name: string;
   pause(): void;
   resume(): void;
-  /** From now on it reads where an answer in time is promised. */
+  /** Makes the client read from the leader, where a timely response is guaranteed. */
   readFromLeader(): void;
-  /** Asks the node at the address, which is to lead; `done` gets why it was not done. */
+  /** Sends a format upgrade to the presumed leader at `address`. `done` receives the error, if any. */
   raiseFormat(address: string, level: number, done: (error: KvorumError | undefined) => void): void;
 }
 
-/** How often it is looked for a calm moment. */
+/** The polling interval while a rollback waits for a safe moment. */
 const calmPollMs = 20;
 
-/** A node outside the core comes and goes about as fast as an election. */
+/** A flapping node outside the core comes and goes about once per election timeout. */
 const flapPeriodMs = 900;
 const flapShutMs = 500;
 
 /** Longer than any run. */
 const foreverMs = 1e9;
 
-/** What faults are done to. */
+/** The parts of the simulation that faults act on. */
 export interface FaultedWorld {
   readonly plan: Plan;
   readonly scheduler: Scheduler;
@@ -58,13 +58,13 @@ export interface FaultedWorld {
   readonly clients: readonly PausableClient[];
   log(what: string): void;
   count(name: CountName): void;
-  /** What the node promised is forgotten, as it has forgotten it itself. */
+  /** Makes the checkers forget the node's votes and acknowledgements after a rollback. */
   forget(nodeId: string): void;
-  /** Somebody has asked for its vote, whatever the node has of the log. */
+  /** Records that an operator asked to promote the node, whether or not it has caught up. */
   letVote(nodeId: string): void;
-  /** What was committed may be gone from here on. */
+  /** Records that committed entries may be lost from now on. */
   loseHistory(): void;
-  /** Somebody who used the session of a client was answered. */
+  /** Reports a response received by the hijacker of this client's session. */
   robbed(client: string, answer: ServerFrame): void;
 }
 
@@ -80,11 +80,11 @@ export class FaultDriver {
   private readonly machines: readonly Machine[];
   private readonly drivers = this.makeDrivers();
   private healed = false;
-  /** In few runs. */
+  /** Created only in runs that need them. */
   private stranger: Stranger | undefined;
   private thief: Thief | undefined;
   private members: MemberFaults | undefined;
-  /** What is wrong for ever, and with whom, once the world has healed. */
+  /** The permanent fault of each node outside the core, set when the safety phase ends. */
   readonly leftWrong = new Map<Machine, Aftermath>();
 
   constructor(world: FaultedWorld) {
@@ -95,13 +95,13 @@ export class FaultDriver {
     const ordinary = plan.conditions;
     const leader = (): Machine | undefined => this.leader();
     this.networkFaults = new NetworkFaults({ scheduler, network, machines, ordinary, log, leader });
-    // He listens from the start: the id of a session is told only until its slot is known.
+    // The hijacker listens from the start, because a client sends its session id only until it has a slot.
     if (plan.faults.some(({ kind }) => kind === 'theft')) this.theThief();
     for (const fault of plan.faults) this.at(fault.atMs, () => this.begin(fault));
     this.at(plan.safetyMs, () => this.heal());
   }
 
-  /** An operator waits for the answer to a change of the members. */
+  /** Whether the operator is waiting for the response to a membership change. */
   get isAskingForMembers(): boolean {
     return this.members?.isAsking === true;
   }
@@ -113,7 +113,7 @@ export class FaultDriver {
     drive(fault);
   }
 
-  /** How each kind of fault is carried out. */
+  /** Builds the handler for each fault kind. */
   private makeDrivers(): Drivers {
     const network = (fault: NetworkFault): void => this.networkFaults.begin(fault);
     const member = (fault: MemberFault): void => {
@@ -159,7 +159,7 @@ export class FaultDriver {
       },
       impostor: ({ node, untilMs, says }) => {
         const { name, address } = this.machines[node] ?? this.leader() ?? {};
-        // Before all are members, who answers at an address is all there is to go by.
+        // During bootstrap, nodes have only addresses to trust.
         if (name === undefined || address === undefined || !this.isFormed) return;
         this.world.log(`a stranger answers for ${name} when it is not reached: ${says}`);
         this.theStranger().answerFor(name, address, says);
@@ -167,7 +167,7 @@ export class FaultDriver {
       },
       theft: ({ client: position }) => {
         const client = this.world.plan.clients[position];
-        // The session of a client without a name is everybody's.
+        // An anonymous client's session has no owner to protect.
         if (client?.user === undefined) return;
         this.world.log(`somebody else uses the session of ${client.name}`);
         this.theThief().rob(client.name, () => this.leader()?.address ?? '');
@@ -199,7 +199,7 @@ export class FaultDriver {
     return {
       crash: (fault) => this.machineOf(fault)?.crash(fault),
       damage: this.onMachine((machine, fault) => {
-        // What is not there yet cannot be damaged, and before all are members nobody has it in safety.
+        // Corrupt a disk only after bootstrap, and only while other voters have copies of its data.
         const leaving = this.members?.leaving ?? [];
         const isSafe = this.world.plan.spares === undefined || hasTwoOthers(machine, this.machines, leaving);
         if (this.isFormed && isSafe) machine.damage(fault);
@@ -248,13 +248,13 @@ export class FaultDriver {
     };
   }
 
-  /** Nothing that is given to its disk or store is completed for so long. */
+  /** Stalls all disk and store operations for `forMs`. */
   private stickDisk({ disk, stores }: Machine, forMs: number): void {
     disk.stuckUntilUs = this.world.scheduler.nowUs + forMs * 1000;
     stores.stuckUntilUs = disk.stuckUntilUs;
   }
 
-  /** Tells the trace of the fault, and does it to its machine; nothing when there is none. */
+  /** Wraps a handler to look up the fault's machine and trace the fault. Skips machines that are gone. */
   private onMachine<F extends MachineFault>(run: (machine: Machine, fault: F) => void): (fault: F) => void {
     return (fault) => {
       const machine = this.machineOf(fault);
@@ -269,7 +269,7 @@ export class FaultDriver {
     return machine?.isGone === true ? undefined : machine;
   }
 
-  /** Rolls the machine back as soon as nothing that it promised since is needed; see `isCalm`. */
+  /** Rolls the machine back once the cluster no longer depends on what it would forget; see `isCalm`. */
   private rollBack(fault: Rollback): void {
     const machine = this.machines[fault.node];
     if (machine === undefined || machine.isGone) return;
@@ -284,9 +284,9 @@ export class FaultDriver {
   }
 
   /**
-   * All follow one leader, which is not the victim, in one term, and everyone else has the same log on disk,
-   * all of it committed. Then no vote that the victim forgets can count for anybody any more, and a majority
-   * without it holds every entry that it forgets.
+   * Whether a rollback is safe: all nodes follow one leader (not the victim) in one term, and all others hold
+   * the whole log, committed and durable. No forgotten vote can then count, and a majority without the victim
+   * holds every forgotten entry.
    */
   private isCalm(victim: Machine): boolean {
     const rafts = this.machines.map(({ node, process }) =>
@@ -302,7 +302,7 @@ export class FaultDriver {
     return rafts.every(isWithLeader) && others.every(holdsAll);
   }
 
-  /** Whoever leads in the highest term; the first machine when nobody does. */
+  /** The leader with the highest term; the first machine if there is none. */
   private leader(): Machine | undefined {
     let leader = this.machines[0];
     let term = 0;
@@ -319,9 +319,9 @@ export class FaultDriver {
     this.networkFaults.heal();
     this.stranger?.leave();
     for (const client of this.world.clients) client.resume();
-    // A cluster that is not formed needs all its members.
+    // A cluster that has not bootstrapped needs all its members.
     const others = this.isFormed ? (this.world.plan.core?.others ?? []) : [];
-    // The node nearest to a client may be one that never has an answer again.
+    // A client's nearest node may be one that never responds again.
     if (others.length > 0) for (const client of this.world.clients) client.readFromLeader();
     for (const [position, machine] of this.machines.entries()) {
       const state = others.find(({ node }) => node === position)?.state;
@@ -331,16 +331,16 @@ export class FaultDriver {
     this.world.log(others.length === 0 ? 'everything works from now on' : 'the core works from now on');
   }
 
-  /** What stays wrong with a node that is not of the core. */
+  /** Applies the permanent fault of a node outside the core. */
   private leaveWrong(machine: Machine, state: Aftermath): void {
     const { name } = machine;
     this.leftWrong.set(machine, state);
     this.world.log(`${name} is ${state} for ever`);
     const nodes = this.machines.map((other) => other.name).filter((other) => other !== name);
     if (state === 'dead') machine.bury();
-    // One that leads and is alive, but too slow for any request, is not deposed.
+    // Restore its CPU: a leader that is alive but too slow for its clients is never deposed.
     machine.slowProcessor(0);
-    // It is to stop by itself, which it cannot while it stands still.
+    // A wiped node must stop by itself, which it cannot do while paused.
     if (state === 'sick' && machine.isWiped) machine.resume('messagesFirst');
     if (state === 'dead' || state === 'sick') return;
     machine.heal();
@@ -374,7 +374,7 @@ export class FaultDriver {
     this.scheduler.scheduleAt(Math.max(timeMs * 1000, this.scheduler.nowUs), 'fault', undefined, action);
   }
 
-  /** As `at`, unless the world has healed by then, which ended it already. */
+  /** Like `at`, but skipped after healing, which has already ended the fault. */
   private until(timeMs: number, action: () => void): void {
     this.at(timeMs, () => {
       if (!this.healed) action();

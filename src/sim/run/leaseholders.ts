@@ -1,6 +1,5 @@
-// The leaseholders of a run: begins them in the processes of clients, looks at each after every event, and
-// judges at the end what they were told and what they wrote. Once the world has healed, nobody keeps a lease
-// any more, and each must end soon.
+// Runs the plan's leaseholders in client processes, observes them after each event, and checks their locks
+// and writes at the end. After healing they stop renewing, so every lease must soon expire.
 
 import { checkLeases } from '../checkers/clients/leases.js';
 import type { VersionFact } from '../checkers/clients/timeline.js';
@@ -10,7 +9,7 @@ import type { StartedClient } from '../world/client.js';
 import type { ScheduledEvent } from '../world/scheduler.js';
 import type { World } from './world.js';
 
-/** Beside its own time, a lease may take so long to end once nobody keeps it, microseconds. */
+/** How long past its TTL an unrenewed lease may take to expire. */
 const patienceUs = 3_000_000;
 
 export class Leaseholders {
@@ -20,7 +19,7 @@ export class Leaseholders {
   /** When each revision was first applied anywhere. */
   private readonly appliedUs = new Map<number, number>();
   private newest = 0;
-  /** When the nodes had come to rest. */
+  /** When the nodes converged. */
   private restUs: number | undefined;
 
   /** `clients`: in the order of the plan. */
@@ -34,14 +33,14 @@ export class Leaseholders {
     });
   }
 
-  /** All leases have ended, or should have. To be asked from when the nodes are at rest. */
+  /** Whether all leases have expired or are overdue. Call only once the nodes have converged. */
   get isOver(): boolean {
     if (this.leaseholders.length === 0 || this.world.isHistoryLost) return true;
     this.restUs ??= this.world.scheduler.nowUs;
     return this.leasesLeft === 0 || this.world.scheduler.nowUs > this.restUs + this.ttlUsMax + patienceUs;
   }
 
-  /** To be called after each event of the world. */
+  /** Call after each event. */
   happened({ process }: ScheduledEvent): void {
     if (process === undefined || this.leaseholders.length === 0) return;
     const revision = this.world.machines[process.ordinal - 1]?.node?.stateMachine?.revision ?? 0;
@@ -65,7 +64,7 @@ export class Leaseholders {
     for (let i = 0; i < late; i++) this.world.count('late write without a guard');
   }
 
-  /** In the state that is newest. */
+  /** The number of leases in the most advanced state machine. */
   private get leasesLeft(): number {
     const states = this.world.machines.flatMap(({ node }) => node?.stateMachine ?? []);
     const newest = states.reduce((a, b) => (a.appliedIndex >= b.appliedIndex ? a : b), states[0] as never);

@@ -1,28 +1,32 @@
-// Everything that is counted in a run, each with what it means: a simulator that no longer meets what is
-// rare proves nothing, however many seeds pass. What counts a mark is coverage-marks.ts, or whoever does the
-// thing; a mark that is counted does not compile before it stands here. Must know nothing of a run.
+// Defines the coverage points of a run, with their descriptions and minimum frequencies. Passing seeds prove
+// little if the simulator stops reaching rare situations. Points are counted in coverage-marks.ts or where
+// the situation is caused, and counting one that is not listed here does not compile. This file holds no run
+// state.
 
 import type { Outcome } from '../../base/errors.js';
 import { faultRules } from '../plan/fault-rules.js';
 import type { Fault } from '../plan/faults.js';
 
-/** Must be there in a few dozen seeds already. */
+/** A minimum for points that must appear within a few dozen seeds. */
 export const frequent = 0.1;
-/** What most seeds need luck for: any of these may be missing in a hundred seeds. */
+/** A minimum for points that may be missing from a hundred seeds by chance. */
 const common = 0.01;
 const rare = 0.002;
 
-/** So many seeds must have met everything; in fewer, what is rare may be missing by chance. */
+/** With this many seeds every minimum must be met. With fewer, rare points may be missed by chance. */
 export const manySeeds = 1_000;
 
 interface Mark {
-  /** In a sentence, for people who know what a leader, a log and a snapshot are. */
+  /** A description for readers who know Raft's basic terms. */
   readonly words: string;
-  /** In at least this share of many seeds. One below 1 % has its reason beside it; absent: only counted. */
+  /**
+   * The minimum share of seeds that must reach it. One below 1% needs a comment with the reason. If absent,
+   * it is only counted.
+   */
   readonly floor?: number;
 }
 
-/** By what they are about, in the order in which they are shown. */
+/** Grouped by topic, in display order. */
 const markGroups = {
   elections: {
     elections: { words: 'terms that had a leader' },
@@ -50,7 +54,7 @@ const markGroups = {
       floor: frequent,
       words: 'a new leader did not know yet what is committed',
     },
-    // In a seventh of the runs leaders have leases.
+    // A seventh of the runs enable leader leases.
     'read by a lease': { floor: common, words: 'a leader answered at once, without asking the others' },
     'entries read back from the log': {
       floor: frequent,
@@ -71,12 +75,12 @@ const markGroups = {
     'member votes again': { floor: common, words: 'a rebuilt member had caught up, and counts again' },
     'stopped by its disk': { floor: common, words: 'an operation failed, or there was no space to go on' },
     'stopped without its identity': { floor: common, words: 'a node with an empty disk took no part' },
-    // Disks that are set back: the leader must be the same before and after.
+    // Needs a disk rollback with the same leader before and after.
     'stopped by another log': { floor: rare, words: 'it had acknowledged what its log no longer has' },
-    // One of a hundred larger clusters each.
+    // Each scenario is used for only one or two percent of the larger clusters.
     'stopped by another history': { floor: rare, words: 'it holds what the others have lost' },
     'stopped by another state': { floor: rare, words: 'its state was not what its entries make of it' },
-    // A value rots in few seeds, and must be read before it is superseded.
+    // Few seeds corrupt a value, and it must be read before it is overwritten.
     'stopped by what it read': { floor: rare, words: 'a rotten record was noticed, not shown' },
   },
   snapshots: {
@@ -93,7 +97,7 @@ const markGroups = {
       floor: frequent,
       words: 'the log that it replaced ended with entries that were not committed',
     },
-    // The entries must arrive while the snapshot is on its way.
+    // The entries must arrive while the snapshot is in transit.
     'snapshot not needed': { floor: rare, words: 'the entries had come by themselves meanwhile' },
   },
   processes: {
@@ -115,9 +119,9 @@ const markGroups = {
     'write with unknown outcome': { floor: frequent, words: 'it may have happened: its client cannot know' },
     'transaction done': { floor: frequent, words: 'several lists, sets or counters at one moment' },
     'transaction overtaken': { floor: common, words: 'what it had read was changed before it could write' },
-    // Sessions live for a minute: only seeds of five minutes outlive one.
+    // Sessions last a minute, so only five-minute runs outlive one.
     'client silent beyond its session': { floor: rare, words: 'its next write had to be told from a repeat' },
-    // A leader whose disk is full hands over before most clients hear of it.
+    // A leader with a full disk transfers leadership before most clients notice.
     'no space': { floor: rare, words: 'a write was refused since log or disk were full' },
   },
   // A fifth of the runs have watches.
@@ -130,20 +134,20 @@ const markGroups = {
     'watch told of a revision in parts': { floor: common, words: 'a transaction was larger than a message' },
     'history told to several watches': { floor: common, words: 'it was read once for all of them' },
   },
-  // A fifth of the runs have a lock that is held by leases.
+  // A fifth of the runs have a lease-based lock.
   leases: {
     'lock taken': { floor: common, words: 'somebody had it by a lease' },
     'lease lost': { floor: common, words: 'its holder could not keep it, and knew' },
     'guard failed': { floor: common, words: 'a write was refused: its lock was lost meanwhile' },
     'late write without a guard': { floor: common, words: 'the same without a guard, which went through' },
   },
-  // Versions that meet: four of a hundred larger clusters.
+  // Four percent of the larger clusters run mixed versions.
   versions: {
     'stopped by a newer format': { floor: common, words: 'old software met data that it cannot read' },
     'format level raised': { floor: common, words: 'all members knew a newer format, and went over to it' },
     'format level not raised': { floor: common, words: 'not all knew it: the request was refused' },
   },
-  // In eight of a hundred larger clusters members come and go.
+  // Eight percent of the larger clusters have membership changes.
   members: {
     'members changed': { floor: common, words: 'an entry said who the members are from then on' },
     'node joined': { floor: common, words: 'it became a member of a cluster that was there' },
@@ -153,12 +157,12 @@ const markGroups = {
     'removed while it led': { floor: common, words: 'the leader brought it to its end, and handed over' },
     'member change refused': { floor: common, words: 'the cluster could not have gone on with it' },
   },
-  // Four of a hundred runs have a stranger.
+  // Four percent of the runs have an attacker.
   strangers: {
     'stranger refused': { floor: common, words: 'somebody without the secret said to be a member' },
     'stranger dialed': { floor: common, words: 'somebody answered at the address of a member that was away' },
     'term refused': { floor: common, words: 'a term too high to be true was not believed' },
-    // An eighth of the runs have clients with names, and most of these a thief.
+    // An eighth of the runs have authenticated clients, most of them with a session hijacker.
     'session denied to another': { floor: common, words: 'somebody used it who was not its owner' },
   },
   'what stays wrong for ever': {
@@ -171,7 +175,7 @@ type Groups = typeof markGroups;
 export type MarkName = { [G in keyof Groups]: keyof Groups[G] }[keyof Groups];
 
 type FaultCount = `fault: ${Fault['kind']}`;
-/** By code, which may be one that only newer servers know. */
+/** Includes the error code, which may come from a newer server. */
 type FailureCount = `failed with ${string}, ${Outcome}`;
 
 /** The name of anything that is counted. */
@@ -185,7 +189,7 @@ const groups: readonly (readonly [title: string, marks: readonly CoverageMark[]]
   markGroups as Readonly<Record<string, Readonly<Record<string, Mark>>>>,
 ).map(([title, marks]) => [title, Object.entries(marks).map(([name, mark]) => ({ name, ...mark }))]);
 
-/** Those with a floor. */
+/** The coverage points that have a minimum. */
 export const coverageMarks = groups
   .flatMap(([, marks]) => marks)
   .filter((mark): mark is Required<CoverageMark> => mark.floor !== undefined);
@@ -196,10 +200,7 @@ const outcomeWords: Readonly<Record<Outcome, string>> = {
   applied: 'it had its effect',
 };
 
-/**
- * What was counted in runs, by groups in the order in which they are shown, each with its sentence; groups of
- * which nothing was counted are left out.
- */
+/** Groups the counted names in display order, each with its description. Empty groups are omitted. */
 export function groupCounts(
   counted: ReadonlySet<string>,
 ): { readonly title: string; readonly marks: readonly CoverageMark[] }[] {
@@ -213,7 +214,9 @@ export function groupCounts(
     .filter(({ marks }) => marks.length > 0);
 }
 
-/** What happened in fewer of the seeds than its floor; `seedsWith`: in how many it did. */
+/**
+ * Returns the points that too few seeds reached. `seedsWith` gives the number of seeds that reached a point.
+ */
 export function missedMarks(
   seeds: number,
   seedsWith: (mark: string) => number,

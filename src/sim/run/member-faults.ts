@@ -1,7 +1,6 @@
-// Carries out what a plan says of members that come and go: tells machines to join, asks the cluster for
-// other members, as an operator does, and loses machines for good. Must never ask for what nobody can
-// survive: a machine is lost only while those that are left can go on, whatever is being decided, and none
-// is removed where that makes a minority that was damaged one no more.
+// Injects a plan's membership faults: joins, operator requests and permanent machine losses. They must stay
+// survivable. A machine is lost only if a majority remains whatever pending changes decide, and no member is
+// removed if the corrupted nodes would then stop being a minority.
 
 import { assertNever } from '../../base/assert.js';
 import type { Join, MemberFault, MemberRequest } from '../plan/faults.js';
@@ -10,14 +9,14 @@ import { isVerdict } from '../world/machine/joining.js';
 import type { Machine } from '../world/machine/machine.js';
 import { Operator, type OperatedWorld } from './operator.js';
 
-/** An operator who hears nothing for so long asks later, if at all. */
+/** The operator's request timeout. */
 const requestTimeoutMs = 5_000;
-/** Beside the timeouts of elections. */
+/** Extra time, beyond election timeouts, for the leader to notice a lost machine. */
 const noticeMs = 500;
 
 export interface MemberFaultsWorld extends OperatedWorld {
   log(what: string): void;
-  /** Somebody has asked for it, whatever the node has of the log. */
+  /** Records that an operator asked to promote the node, whether or not it has caught up. */
   letVote(nodeId: string): void;
 }
 
@@ -25,13 +24,13 @@ export class MemberFaults {
   private readonly world: MemberFaultsWorld;
   private readonly operator: Operator;
   private lastToken: string | undefined;
-  /** Requests that may still have an effect. */
+  /** The number of requests that may still take effect. */
   private undecided = 0;
-  /** Whom those of them name that are removals. */
+  /** The nodes that those requests would remove. */
   private readonly removals: string[] = [];
-  /** Requests that the operator still waits for. */
+  /** The number of requests that the operator is still waiting for. */
   private awaited = 0;
-  /** A leader counts on who is lost for as long as on anybody: what it decides meanwhile may need him. */
+  /** Until then the leader may believe that a lost machine is alive, and start a change that needs it. */
   private unnoticedUntilUs = 0;
 
   constructor(world: MemberFaultsWorld) {
@@ -39,17 +38,17 @@ export class MemberFaults {
     this.operator = new Operator(world);
   }
 
-  /** A change that was asked for is tried again for some time, also beyond the healing. */
+  /** Whether a request is pending. Its retries may continue into the healed phase. */
   get isAsking(): boolean {
     return this.awaited > 0;
   }
 
-  /** Members that may be removed at any moment, though no log tells of it yet. */
+  /** Members whose removal was requested and may take effect at any time. */
   get leaving(): readonly string[] {
     return this.removals;
   }
 
-  /** `machine`: that of the fault. */
+  /** `machine` is the fault's target. */
   begin(fault: MemberFault, machine: Machine): void {
     switch (fault.kind) {
       case 'join':
@@ -105,7 +104,7 @@ export class MemberFaults {
     this.operator.ask({ change, nodeId, by: heir, address }, requestTimeoutMs, (error) => {
       log(`${words}: ${error?.message ?? 'done'}`);
       this.awaited--;
-      // What was not answered in time may yet be decided, and nobody will tell.
+      // A request that timed out may still take effect, without any notification.
       const isDecided = error === undefined || isVerdict(error);
       if (isDecided) this.undecided--;
       if (isDecided && change === 'remove') this.removals.splice(this.removals.indexOf(nodeId), 1);
@@ -114,7 +113,7 @@ export class MemberFaults {
     });
   }
 
-  /** Of two that are left neither may have lost what it acknowledged. */
+  /** While another member is missing acknowledged entries, at least three voters must remain. */
   private mayRemove(removed: Machine): boolean {
     const { machines } = this.world;
     if (!machines.some((machine) => machine.lacksAcknowledged && machine !== removed)) return true;
@@ -122,7 +121,7 @@ export class MemberFaults {
     return configurations.every(({ voters }) => voters.length - this.undecided - 1 >= 3);
   }
 
-  /** Where the machine is reached from now on, beside where it was. */
+  /** Gives the machine a new address. The old ones keep working. */
   private newAddress(machine: Machine): string {
     const address = `${machine.name}-${this.world.scheduler.eventCount}.sim:7400`;
     machine.moveTo(address);
@@ -130,8 +129,8 @@ export class MemberFaults {
   }
 
   /**
-   * Whether a majority is left without the machine, in every configuration that may come to be: nothing is
-   * asked for, nobody waits for a vote, and all go by the same members.
+   * Whether a majority remains without the machine in every possible configuration: no request is pending, no
+   * learner awaits promotion, and all nodes have the same committed configuration.
    */
   private mayLose(lost: Machine): boolean {
     const { machines } = this.world;
@@ -152,8 +151,8 @@ export class MemberFaults {
 }
 
 /**
- * Whether two others vote besides the node, as far as anybody knows: each of its entries has another copy.
- * Those who are `leaving` do not count.
+ * Whether every known configuration has two other voters, so that each of the node's entries has another
+ * copy. Members in `leaving` do not count.
  */
 export function hasTwoOthers(
   { nodeId }: Machine,
@@ -165,6 +164,6 @@ export function hasTwoOthers(
   const haveTwoOthers = configurations.every(({ voters, outgoingVoters = voters }) =>
     [voters, outgoingVoters].every((all) => all.filter(stays).length >= 2),
   );
-  // While nobody is up nobody knows.
+  // With no node running, the configuration is unknown.
   return configurations.length > 0 && haveTwoOthers;
 }

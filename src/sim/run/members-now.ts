@@ -1,12 +1,12 @@
-// Who the members are at the end of a run in which they came and went, and whether that is their last word:
-// a leader lets newcomers vote by itself, and nobody holds an election against it for that.
+// Determines the current members in a run with membership changes, and whether more changes are pending. The
+// leader promotes learners automatically, so the convergence check must wait for that.
 
 import type { NodeId } from '../../base/env.js';
 import { membersMax } from '../../server/config/members.js';
 import type { ClusterMembers } from '../../wire/commands/members.js';
 import type { Machine } from '../world/machine/machine.js';
 
-/** The machines of the members; `undefined`: they have never changed. */
+/** The machines of the current members. `members` is `undefined` if the membership never changed. */
 export function machinesOf(machines: readonly Machine[], members: ClusterMembers | undefined): Machine[] {
   const ids = members?.members.map(({ nodeId }) => nodeId);
   return machines.filter((machine) => {
@@ -15,7 +15,7 @@ export function machinesOf(machines: readonly Machine[], members: ClusterMembers
   });
 }
 
-/** What is still to change by itself; `undefined`: nothing is. */
+/** Describes a change that will happen without an operator; `undefined` if there is none. */
 export function changeToCome(
   machines: readonly Machine[],
   now: ClusterMembers | undefined,
@@ -28,10 +28,10 @@ export function changeToCome(
   const there = machinesOf(machines, now).map(({ nodeId }) => nodeId);
   const newcomers = members.filter(({ role, nodeId }) => role === 'newcomer' && there.includes(nodeId));
   const voters = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
-  // A place that another one has taken is none any more.
+  // Each voter can be replaced by only one learner.
   const places = new Set<NodeId | undefined>(voters);
   const additions = newcomers.filter(({ replaces }) => !places.delete(replaces)).length;
-  // The number of those who vote stays odd.
+  // The number of voters stays odd.
   const votesSoon = voters.length % 2 === 1 ? 2 * Math.floor(additions / 2) : Math.min(1, additions);
   const isFull = voters.length + votesSoon > membersMax;
   if (additions === newcomers.length && (votesSoon === 0 || isFull)) return undefined;

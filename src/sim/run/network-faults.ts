@@ -1,6 +1,6 @@
-// What a plan does to the ways between hosts, begun and ended. Faults of one kind may overlap: a way is cut
-// while any cut of it is on, and what befalls messages is the worst of what is on there. When the world heals
-// all of it ends at once, half-open links by breaking.
+// Starts and ends a plan's network faults. Faults may overlap: a route is cut while any cut is active, and
+// messages get the worst of the active conditions. Healing ends all faults at once, and breaks half-open
+// connections.
 
 import { assertNever } from '../../base/assert.js';
 import { theFollowers, theLeader, type NetworkFault, type Way } from '../plan/faults.js';
@@ -16,17 +16,17 @@ export interface NetworkFaultsOptions {
   readonly scheduler: Scheduler;
   readonly network: VirtualNetwork;
   readonly machines: readonly Machine[];
-  /** What befalls messages when nothing is wrong. */
+  /** The network conditions without faults. */
   readonly ordinary: Readonly<Conditions>;
   readonly log: (what: string) => void;
-  /** Whoever leads. */
+  /** Returns the current leader. */
   readonly leader: () => Machine | undefined;
 }
 
 export class NetworkFaults {
   private readonly options: NetworkFaultsOptions;
   private readonly conditions = new Set<ConditionsFault>();
-  /** How to end each fault that is on. */
+  /** A function that ends each active fault. */
   private readonly endings = new Set<() => void>();
   private healed = false;
 
@@ -76,7 +76,9 @@ export class NetworkFaults {
     }
   }
 
-  /** Opens and shuts ways in turn, shut first, until `untilMs`; `Infinity`: for ever. */
+  /**
+   * Alternately cuts and restores the routes, starting with a cut, until `untilMs` (which may be `Infinity`).
+   */
   flap(ways: readonly Way[], periodMs: number, shutMs: number, untilMs: number): void {
     const { network, scheduler } = this.options;
     let isShut = false;
@@ -97,7 +99,7 @@ export class NetworkFaults {
     });
   }
 
-  /** Everything ends: no message is lost any more, whatever the plan began with. */
+  /** Ends all faults, and also the plan's baseline message loss. */
   heal(): void {
     this.healed = true;
     for (const end of [...this.endings]) end();
@@ -132,7 +134,7 @@ export class NetworkFaults {
     const { network } = this.options;
     const everywhere = [...this.conditions].filter(({ ways }) => ways === undefined);
     Object.assign(network.conditions, this.worstOf(everywhere));
-    // Ways of their own; those that were and are no longer follow the rest again.
+    // Rebuild the per-route overrides. Routes without one use the global conditions.
     network.forgetOwnConditions();
     const own = new Map<string, ConditionsFault[]>();
     for (const fault of this.conditions) {

@@ -1,6 +1,5 @@
-// Whoever looks after the cluster of a virtual world: makes tokens from the folder of a member, as `kvorum
-// member token` does, and asks for other members, as the other commands do. On a host of its own, which
-// nothing cuts off.
+// A simulated operator that creates join tokens from a member's data directory, like `kvorum member token`,
+// and requests membership changes. It runs on its own host, which is never partitioned.
 
 import { KvorumError } from '../../base/errors.js';
 import type { EngineChangeMember } from '../../client/engine/requests.js';
@@ -17,10 +16,10 @@ import type { Scheduler } from '../world/scheduler.js';
 
 const name = 'operator';
 const ordinal = 97;
-/** Wall clocks jump by an hour, and by several in a long run. */
+/** Long enough for wall clocks that jump by several hours during a run. */
 const tokenLifeMs = 7 * 24 * 3_600_000;
 
-/** What an operator sees of the world. */
+/** The parts of the simulation that the operator uses. */
 export interface OperatedWorld {
   readonly plan: Plan;
   readonly scheduler: Scheduler;
@@ -42,7 +41,7 @@ export class Operator {
     this.client = createClient(scheduler, network, plan.seed, name, ordinal, endpoints);
   }
 
-  /** `undefined` while there is no cluster. */
+  /** Returns `undefined` until the cluster has bootstrapped. */
   makeToken(): string | undefined {
     const { scheduler, machines } = this.world;
     for (const machine of machines) this.secret ??= this.secretOf(machine);
@@ -52,14 +51,14 @@ export class Operator {
     return makeToken(this.secret, own, entropy, tokenLifeMs);
   }
 
-  /** `done` gets why it was not done. */
+  /** Requests a membership change. `done` receives the error, if any. */
   ask(change: MemberChange, timeoutMs: number, done: (error: KvorumError | undefined) => void): void {
     this.client.engine.submit({ kind: 'changeMember', ...change }, timeoutMs, (answer) => {
       done(KvorumError.is(answer) ? answer : undefined);
     });
   }
 
-  /** Read from a copy of its disk: whoever makes a token disturbs nobody. */
+  /** Reads the cluster secret from a copy of the disk, so that the node is not disturbed. */
   private secretOf({ name: host, disk, wasMember }: Machine): ClusterSecret | undefined {
     if (!wasMember) return undefined;
     const { scheduler, plan } = this.world;

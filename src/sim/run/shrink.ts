@@ -1,9 +1,9 @@
-// Makes a failing plan small by delta debugging: leaves out faults, operations, clients, machines and the end
-// of the run, then makes plain what is left, as long as the SAME promise breaks; a plan that breaks another
-// one is another finding. Every candidate is judged by running it. Where leaving something out shifts the
-// moments that the failure depends on, the same candidate is tried with other dice. Pure: how long it may
-// take is the caller's to say. Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
-// Input".
+// Shrinks a failing plan by delta debugging. It removes faults, operations, clients, machines and the end of
+// the run, and then simplifies what remains, as long as the same invariant is violated. Each candidate is
+// run; because a removal can shift the timing that a failure depends on, a passing one is also tried with
+// other seeds. Pure: the caller sets any time limit.
+//
+// Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input".
 
 import { KvorumError } from '../../base/errors.js';
 import type { Violation } from '../checkers/violations.js';
@@ -17,45 +17,45 @@ export interface ShrinkProgress {
   readonly phase: string;
   /** Simulations so far. */
   readonly runs: number;
-  /** Of the smallest plan so far. */
+  /** The number of faults in the smallest plan so far. */
   readonly faults: number;
   readonly operations: number;
 }
 
 export interface ShrinkOptions {
-  /** The first promise that a plan breaks; by default by running it. */
+  /** Returns a plan's first violation, if any. Default: run it with `runSimulation`. */
   readonly check?: (plan: Plan) => Violation | undefined;
-  /** No more simulations than this. */
+  /** The maximum number of simulations. Default 5,000. */
   readonly runsMax?: number;
-  /** Asked before each simulation; the best plan so far is the result once it says true. */
+  /** Called before each simulation. Return true to stop with the best plan so far. */
   readonly isOver?: () => boolean;
   readonly onProgress?: (progress: ShrinkProgress) => void;
 }
 
 export interface ShrinkResult {
-  /** Breaks the same promise as the plan that was given; at most its size. */
+  /** Violates the same invariant as the original plan, and is no larger. */
   readonly plan: Plan;
   readonly violation: Violation;
   readonly runs: number;
 }
 
 const defaultRunsMax = 5_000;
-/** How often a candidate that does not fail is tried again with other dice. */
+/** How many other seeds a passing candidate is retried with. */
 const otherDiceMax = 3;
 const diceStream = streamOf('shrink');
-/** A candidate with at most this share of the items is worth other dice. */
+/** Other seeds are tried only for candidates that keep at most this share of the items. */
 const worthMuch = 0.8;
-/** The first rounds leave out parts no smaller than this share of all. */
+/** The first rounds remove chunks of at least 1/`coarseParts` of the items. */
 const coarseParts = 8;
 
-/** Faults and operations: what a person has to look at. */
+/** The number of faults and operations, which is what a person has to read. */
 export function sizeOf({ faults, operations }: Plan): number {
   return faults.length + operations.length;
 }
 
 /**
- * The smallest plan found that breaks the same promise. Throws INVALID_ARGUMENT when the plan given breaks
- * none.
+ * Returns the smallest plan found that violates the same invariant. Throws INVALID_ARGUMENT if the given plan
+ * passes.
  */
 export function shrinkPlan(plan: Plan, options: ShrinkOptions = {}): ShrinkResult {
   const check = options.check ?? ((candidate: Plan) => runSimulation(candidate).violations[0]);
@@ -88,7 +88,7 @@ class Shrinker {
 
   run(): ShrinkResult {
     let previous: Plan | undefined;
-    // Large parts of everything first: what is left out early makes all later runs shorter.
+    // Remove large chunks first, which makes all later runs shorter.
     for (let parts = coarseParts; previous !== this.best || parts !== Infinity;) {
       if (this.isOver) break;
       if (previous === this.best) parts = Infinity;
@@ -108,7 +108,7 @@ class Shrinker {
     return this.runs >= (this.options.runsMax ?? defaultRunsMax) || (this.options.isOver?.() ?? false);
   }
 
-  /** Keeps the candidate if it breaks the same promise, with its own dice or `otherDice` others. */
+  /** Keeps the candidate if it violates the same invariant with its own seed or one of `otherDice` others. */
   private try(candidate: Plan, otherDice: number): boolean {
     for (let i = 0; i <= otherDice; i++) {
       if (this.isOver) return false;
@@ -131,7 +131,7 @@ class Shrinker {
     return false;
   }
 
-  /** Ends the run earlier: at once after the violation, if it was seen on the way, else by trying. */
+  /** Tries to end the safety phase right after the violation, and then at several fractions of its length. */
   private cutEnd(): void {
     this.phase = 'end';
     const seenMs = Math.ceil(this.violation.timeUs / 1000) + 1;
@@ -198,7 +198,7 @@ class Shrinker {
     }
   }
 
-  /** Leaves out runs of items, long ones first, later ones first, down to the `parts`-th part of all. */
+  /** Removes chunks of items, large and late ones first, down to 1/`parts` of the list. */
   private thin<T>(
     parts: number,
     itemsOf: (plan: Plan) => readonly T[],
@@ -217,11 +217,11 @@ class Shrinker {
     }
   }
 
-  /** Sets what is out of the ordinary back to the ordinary, one thing after the other. */
+  /** Resets unusual values to their defaults, one at a time. */
   private makePlain(): void {
     this.phase = 'values';
     for (const step of plainer) {
-      // What was refused stays where it is in the list; what was taken leaves it.
+      // A rejected candidate stays in the list, while an accepted one disappears from it.
       let refused = 0;
       while (!this.isOver) {
         const candidate = step(this.best)[refused];

@@ -1,6 +1,6 @@
-// Runs a plan: lets every event of its world happen, which is looked at after each one, and judges at the end
-// what was answered. The nodes and the client engines in it are the production code, unmodified. Pure: the
-// same plan gives the same result, down to the hash over all events.
+// Runs a plan: executes its events, checks invariants after each one, and verifies the client history at the
+// end. Nodes and client engines are unmodified production code. The same plan always gives the same result
+// and the same hash.
 
 import { kvLimits } from '../../kv/commands.js';
 import { checkReadLevels } from '../checkers/clients/read-levels.js';
@@ -31,25 +31,28 @@ import { virtualCluster } from '../world/network/network.js';
 
 export interface SimulationResult {
   readonly seed: number;
-  /** Over all events and the final state, 16 hexadecimal digits: equal for equal plans. */
+  /** A hash of all events and the final state, as 16 hexadecimal digits. Equal plans give equal hashes. */
   readonly hash: string;
   readonly events: number;
   readonly virtualMs: number;
   readonly violations: readonly Violation[];
-  /** How often things happened, by the names of marks.ts. */
+  /** How often each coverage point was reached, by name. */
   readonly coverage: Readonly<Record<string, number>>;
-  /** The newest lines, oldest first. */
+  /** The most recent trace lines, oldest first. */
   readonly trace: readonly string[];
 }
 
 export interface SimulationOptions {
-  /** `full` also has every message; `words`, the default, only what a run turns on. */
+  /**
+   * `words` (the default) keeps the most recent significant events. `full` keeps everything, including
+   * messages.
+   */
   readonly trace?: 'words' | 'full';
-  /** Is told what happens; must not change anything. */
+  /** Is notified of everything that happens, and must not modify it. */
   readonly observer?: SimulationObserver;
 }
 
-/** Runs the plan to its end, or to the first violation of what must always hold. */
+/** Runs the plan to its end, or to the first invariant violation. */
 export function runSimulation(plan: Plan, options: SimulationOptions = {}): SimulationResult {
   return new Simulation(plan, options).run();
 }
@@ -120,7 +123,7 @@ class Simulation {
     return changeToCome(world.machines, world.checkers.members.newest);
   }
 
-  /** The machines that must come to rest in the healed phase. */
+  /** The machines that must converge in the healed phase. */
   private get core(): Machine[] {
     const { plan, world } = this;
     if (plan.spares !== undefined) return machinesOf(world.machines, world.checkers.members.newest);
@@ -138,7 +141,7 @@ class Simulation {
     return this.result();
   }
 
-  /** Lets one event happen. False when there is none before the end. */
+  /** Runs one event. Returns false if none is due by `endUs`. */
   private step(endUs: number): boolean {
     const { world, observer } = this;
     const event = world.step(endUs);
@@ -155,7 +158,7 @@ class Simulation {
     return event !== undefined;
   }
 
-  /** What can be told only at the end. */
+  /** Runs the end-of-run checks. */
   private judge(): void {
     const { machines, violations, scheduler } = this.world;
     this.convergence.finish();
@@ -173,7 +176,7 @@ class Simulation {
     const { isHistoryLost, violations } = this.world;
     const { operations } = this.history;
     if (isHistoryLost) {
-      // Some were told what is gone. Those that asked when all had met are answered from what is left.
+      // Earlier responses may reflect the lost history, so check only the requests made after healing.
       const late = operations.filter(({ calledUs }) => calledUs >= this.plan.safetyMs * 1000);
       checkHistory(late, facts, violations);
       return;

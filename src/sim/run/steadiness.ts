@@ -1,6 +1,5 @@
-// What a world that is slow and not broken owes its clients while it is slow: a leader that stays, and writes
-// that go on. Looked at in the runs that say so (`Plan.steady`); elsewhere nobody asks for availability
-// before the healed phase.
+// Checks availability in a slow but working environment: the leader stays and writes continue. It applies
+// only to plans with `Plan.steady`; other runs require no availability before the healed phase.
 
 import type { Violations } from '../checkers/violations.js';
 import type { History } from '../history/history.js';
@@ -13,7 +12,7 @@ export interface SteadinessOptions {
   readonly history: History;
   readonly steady: Steadiness;
   readonly untilMs: number;
-  /** Terms that had a leader so far. */
+  /** The number of terms that have had a leader. */
   electionCount(): number;
 }
 

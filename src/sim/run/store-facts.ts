@@ -1,6 +1,5 @@
-// Reads the history of a store back as facts: every version of every key in order of revision, straight
-// from the records below the state machine, so that the checkers do not rely on the code that answers
-// clients.
+// Decodes every version of every key from raw store records, in revision order, so that the checkers do not
+// depend on the code that serves clients.
 
 import { fromByteString } from '../../base/bytes.js';
 import { placeOf } from '../../kv/records/schema.js';
@@ -10,10 +9,7 @@ import type { VersionFact } from '../checkers/clients/timeline.js';
 
 const decoder = new TextDecoder();
 
-/**
- * All versions among the records, by ascending revision. Throws CORRUPT for records that contradict
- * themselves.
- */
+/** Returns all versions in the records, by ascending revision. Throws CORRUPT for inconsistent records. */
 export function factsOf(records: readonly StoreRecord[]): VersionFact[] {
   const facts: VersionFact[] = [];
   for (const { key: storeKey, value: record } of records) {

@@ -1,7 +1,9 @@
-// Compares what the stores hold at the end of a run: the core's histories are the same, and nobody else's is
-// beside them. A value that rotted (a fault of the plan) counts as what was written: the rot shows when the
-// value is read, and it may have been superseded before that. So does what compaction has removed: clients
-// were told of it.
+// Compares the stores at the end of a run. The core's histories must be equal, and every other node's must be
+// a prefix of them.
+//
+// A value corrupted by an injected fault is compared as originally written, because it may be overwritten
+// before any read detects the corruption. Records removed by compaction are added back, because clients have
+// seen them.
 
 import type { ByteString } from '../../base/bytes.js';
 import { appliedKey, decodeApplied, placeOf } from '../../kv/records/schema.js';
@@ -36,7 +38,7 @@ export function judgeStores(
   }
   for (const machine of machines) {
     if (core.includes(machine)) continue;
-    // What stays wrong may be behind, but never beside the others.
+    // A node outside the core may lag, but must never diverge.
     const behind = factsOf(withRemoved(recordsOf(machine), removed));
     if (JSON.stringify(behind) === JSON.stringify(first.slice(0, behind.length))) continue;
     violations.add('stateMachineSafety', machine.name, 'its history is no prefix of the others');
@@ -44,7 +46,10 @@ export function judgeStores(
   return first;
 }
 
-/** Each place as it was removed last: by whom is the same, unless history was another one before. */
+/**
+ * The most recently removed record for each store key. All nodes remove the same record, unless history was
+ * lost.
+ */
 function removedBy(machines: readonly Machine[]): readonly StoreRecord[] {
   const removed = new Map<ByteString, RemovedRecord>();
   for (const machine of machines) {
@@ -55,7 +60,7 @@ function removedBy(machines: readonly Machine[]): readonly StoreRecord[] {
   return [...removed.values()];
 }
 
-/** The records with all history that compaction has removed, or lets be removed. */
+/** Adds back the history records that compaction has removed. */
 function withRemoved(
   records: readonly StoreRecord[],
   removed: readonly StoreRecord[],
@@ -70,7 +75,7 @@ function withRemoved(
   return [...records, ...missing].sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 
-/** What was written where only rot is left; the same record may have rotted more than once. */
+/** Undoes injected corruption of a record, which may have been corrupted more than once. */
 function asWritten(record: StoreRecord, rotten: readonly RottenRecord[]): StoreRecord {
   for (const { written, isNow } of rotten) {
     if (written.key === record.key && Buffer.compare(isNow, record.value) === 0) {

@@ -1,6 +1,5 @@
-// A run as a stream of facts, for tools: one flat record per thing that happened, in order, made to be
-// written as one line of JSON each. Whoever records sees a run and never changes it: a recorded run has the
-// same hash as one that is not. The same in words, for people: trace.ts.
+// Records a run as a stream of flat events for tools, one JSON line each. Recording never changes a run or
+// its hash. trace.ts produces the human-readable version.
 
 import type { Message } from '../../raft/messages.js';
 import type { Observation } from '../checkers/raft/node-view.js';
@@ -8,19 +7,19 @@ import type { Violation } from '../checkers/violations.js';
 import type { OperationRecord } from '../history/history.js';
 import type { ScheduledEvent } from '../world/scheduler.js';
 
-/** What a run tells while it goes on, in the order of virtual time; microseconds. */
+/** Receives the events of a run in virtual time order. Times are in microseconds. */
 export interface SimulationObserver {
   /** An event has run; `hash` computes the hash over all events so far. */
   event?(event: ScheduledEvent, hash: () => string): void;
   /** A message left a node. */
   sent?(timeUs: number, message: Message): void;
-  /** What an event changed about its node's place in the consensus. */
+  /** An event changed a node's Raft state. */
   changed?(timeUs: number, now: Observation, before: Observation | undefined): void;
-  /** Something was done to the world or to a node: a fault, most of all. */
+  /** The simulator acted on the world or a node, usually by injecting a fault. */
   done?(timeUs: number, who: string, what: string, fields?: unknown): void;
-  /** A node said something by itself. */
+  /** A node wrote a log message. */
   logged?(timeUs: number, nodeId: string, level: string, message: string, fields: unknown): void;
-  /** After each event: everything that clients asked so far, in the order of asking. */
+  /** Called after each event with all client operations so far, in call order. */
   asked?(timeUs: number, operations: readonly OperationRecord[]): void;
   violated?(violation: Violation): void;
 }
@@ -29,16 +28,22 @@ export interface SimulationObserver {
 export interface TraceEvent {
   /** Microseconds of virtual time. */
   readonly timeUs: number;
-  /** The node or client it happened on; `world` for what befalls all. */
+  /** The node or client it happened on; `world` for global events. */
   readonly node: string;
   readonly kind: TraceKind;
   readonly [detail: string]: unknown;
 }
 
 /**
- * `message`: left a node; `role`: role, term or vote changed; `append`, `truncate`: the log's end moved;
- * `commit`, `apply`: commit and applied index moved; `fault`: something was done to the world or a node;
- * `log`: a node's own words; `call`, `answer`: a client asked, and was told; `violation`: a promise broke.
+ * The kind of a trace event:
+ * - `message`: a node sent a Raft message.
+ * - `role`: a node's role, term or vote changed.
+ * - `append`, `truncate`: the end of its log moved.
+ * - `commit`, `apply`: its commit index or applied index moved.
+ * - `fault`: the simulator acted on the world or a node.
+ * - `log`: a node wrote a log message.
+ * - `call`, `answer`: a client's request and its response.
+ * - `violation`: an invariant was violated.
  */
 export type TraceKind =
   | 'message'
@@ -53,11 +58,11 @@ export type TraceKind =
   | 'answer'
   | 'violation';
 
-/** Turns what a run tells into trace events; `write` gets each as it happens. */
+/** Converts observer calls to trace events, and passes each to `write` immediately. */
 export class TraceRecorder implements SimulationObserver {
   private readonly write: (event: TraceEvent) => void;
   private callsSeen = 0;
-  /** Calls without an answer, by their number. */
+  /** Pending calls, by their number. */
   private readonly open = new Map<number, OperationRecord>();
 
   constructor(write: (event: TraceEvent) => void) {
@@ -117,7 +122,7 @@ export class TraceRecorder implements SimulationObserver {
   }
 }
 
-/** `kind` names the kind of line, so what a call or an answer is moves to `type`. */
+/** Renames a call's or response's `kind` to `type`, because the trace event has its own `kind`. */
 function typed({ kind: type, ...rest }: { readonly kind: string }): Record<string, unknown> {
   return { type, ...rest };
 }

@@ -1,6 +1,6 @@
-// What happened, in words, for people who look into a failing run: one line per thing worth knowing, an
-// event and, indented, its consequences. Keeps the newest lines only, unless told to keep all. Never read
-// by anything else; an observer is told the same as data.
+// A human-readable trace for debugging a failed run: one line per event, with its consequences indented. By
+// default only the most recent lines are kept. No code parses it; observers receive the same information as
+// data.
 
 import type { Message } from '../../raft/messages.js';
 import type { Observation } from '../checkers/raft/node-view.js';
@@ -29,7 +29,7 @@ export class Trace {
     return this.lines.slice(this.keepsAll ? 0 : -linesKept);
   }
 
-  /** Something was done to the world or to a node. */
+  /** Records an action of the simulator on the world or a node. */
   add(who: string, what: string): void {
     this.observer?.done?.(this.nowUs(), who, what);
     this.line(who, what);
@@ -61,7 +61,7 @@ export class Trace {
     this.line(from, `sends ${kind} to ${to} ${JSON.stringify(shown)}`);
   }
 
-  /** What an event changed about a node's place in the consensus. */
+  /** Records a change in a node's Raft state. */
   changed(now: Observation, before: Observation | undefined): void {
     this.observer?.changed?.(this.nowUs(), now, before);
     const consequence = (text: string): void => this.line(now.nodeId, `  ${text}`);

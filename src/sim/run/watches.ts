@@ -1,5 +1,5 @@
-// The watches of a run: begins them in the processes of clients, looks at each after every event, and says at
-// the end whether they were told the truth. Once the world has healed, each must hear of everything soon.
+// Runs the plan's watches in client processes, observes them after each event, and checks what they delivered
+// at the end. After healing, each watch must soon catch up.
 
 import { roll32, streamOf } from '../world/dice.js';
 import { checkWatches } from '../checkers/clients/watches.js';
@@ -11,21 +11,18 @@ import type { ScheduledEvent } from '../world/scheduler.js';
 import { Watcher } from '../workloads/watcher.js';
 import type { World } from './world.js';
 
-/** Ordinals of processes in which watches go on; one for each watch. */
+/** The first process ordinal for resumed watches. Each watch has its own. */
 const firstWatcherOrdinal = 200;
 
-/**
- * A watch that hears nothing, or hears from a node that it is cut off, goes to another one within 6 s; the
- * next one may be no better.
- */
+/** A watch on a silent or partitioned node moves within 6 s, and the next node may be no better. */
 const patienceUs = 15_000_000;
 
 export class Watches {
   private readonly world: World;
   private readonly watchers: readonly Watcher[];
-  /** The newest that any node has applied. */
+  /** The highest compacted revision that any node has applied. */
   private compactedRevision = 0;
-  /** When the nodes had come to rest. */
+  /** When the nodes converged. */
   private restUs: number | undefined;
 
   /** `clients`: in the order of the plan. */
@@ -54,8 +51,8 @@ export class Watches {
   }
 
   /**
-   * Everybody has read all there is, or somebody should have. To be asked from when the nodes are at rest,
-   * and nothing new is written.
+   * Whether every watch has caught up, or one is overdue. Call only once the nodes have converged and writes
+   * have stopped.
    */
   get isOver(): boolean {
     const { isHistoryLost, scheduler, machines } = this.world;
@@ -68,15 +65,15 @@ export class Watches {
   }
 
   /**
-   * Late, and no fault of the product. A window of one byte, which only plans have, lets one payload through
-   * in a round trip: where that takes half a second, changes are written faster than they can be told, and
-   * what has gathered by the healing may take longer than the run. It is stuck when nothing more arrives.
+   * Whether a late watch is still making progress. A one-byte window, which only plans use, passes one
+   * payload per round trip. On a slow network its backlog may outlast the run, so it counts as stuck only
+   * when nothing more arrives.
    */
   private getsOn({ hasLeastWindow, advancedUs }: Watcher): boolean {
     return hasLeastWindow && this.world.scheduler.nowUs <= advancedUs + patienceUs;
   }
 
-  /** To be called after each event of the world. */
+  /** Call after each event. */
   happened({ process }: ScheduledEvent): void {
     if (process === undefined || this.watchers.length === 0) return;
     const { stateMachine } = this.world.machines[process.ordinal - 1]?.node ?? {};

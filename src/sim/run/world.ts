@@ -1,6 +1,6 @@
-// The virtual world that the simulator and the test cluster share: machines with the production nodes on
-// them, the network between them, and the checkers that look at a node after each of its events. It decides
-// nothing: what goes wrong and what is asked comes from its owner.
+// The virtual world shared by the simulator and the test cluster: machines running production nodes, the
+// network, and the checkers that inspect a node after each of its events. Its owner supplies the faults and
+// requests.
 
 import type { Identity } from '../../base/env.js';
 import type { Member } from '../../wire/clients/answers.js';
@@ -31,7 +31,7 @@ import { strangerName } from '../world/stranger/stranger.js';
 export const firstClientOrdinal = 100;
 const basePort = 7401;
 
-/** What compares all members with the one history that there was. */
+/** The invariants that assume a single history, and are suspended once committed entries may be lost. */
 const goneWithHistory: readonly InvariantId[] = [
   'leaderCompleteness',
   'stateMachineSafety',
@@ -45,29 +45,29 @@ export class World {
   readonly violations = new Violations(() => this.scheduler.nowUs);
   readonly trace: Trace;
   readonly network: VirtualNetwork;
-  /** Of the cluster that there is: a restored one begins with new ones. */
+  /** Replaced when the cluster is restored from a backup. */
   checkers: RaftCheckers;
-  /** In the order of the plan, spare ones last; the ordinal of its processes is the position plus 1. */
+  /** In plan order, spares last. A machine's process ordinal is its index plus 1. */
   readonly machines: Machine[] = [];
-  /** Who forms the cluster. */
+  /** The founding members. */
   readonly members: readonly Member[];
   readonly plan: Plan;
   private readonly context: MachineContext;
-  /** How often things happened. */
+  /** How often each coverage point was reached. */
   readonly coverage = new Map<CountName, number>();
   private readonly marks = new CoverageMarks((mark) => this.count(mark));
   private readonly strangers = new StrangerChecker(this.violations, strangerName, (nodeId) =>
     this.isMember(nodeId),
   );
-  /** Only where leaders have leases. */
+  /** Set only if leader leases are enabled. */
   private readonly leases: LeaseChecker | undefined;
   private readonly watched = new WeakSet<Raft>();
-  /** Committed entries may be gone, by a fault of the plan: ../README.md says what is left to ask. */
+  /** An injected fault may have lost committed entries. ../README.md lists the guarantees that remain. */
   isHistoryLost = false;
-  /** Messages that left a node during the event under way. */
+  /** The messages sent during the current event. */
   private sentNow: Message[] = [];
 
-  /** Builds what the plan says of the world and starts its machines; clients and faults are the owner's. */
+  /** Builds the plan's network and machines, and starts the nodes. The owner adds clients and faults. */
   constructor(
     plan: Plan,
     traceDetail: 'words' | 'full',
@@ -113,12 +113,12 @@ export class World {
     for (const [i, { startAtMs }] of plan.machines.entries()) this.machines[i]?.startIn(startAtMs);
   }
 
-  /** Where nodes are, or may be some day. */
+  /** The addresses of all machines, including spares. */
   get endpoints(): string[] {
     return this.machines.map(({ address }) => address);
   }
 
-  /** A further machine, on which nothing runs. */
+  /** Adds an idle machine. */
   addMachine(plan: MachinePlan): Machine {
     const position = this.machines.length;
     const address = `${plan.name}.sim:${basePort + position}`;
@@ -128,8 +128,8 @@ export class World {
   }
 
   /**
-   * All of these machines are lost, with their disks, and others in their places begin a new cluster: the
-   * first one with the backup, the others get everything from it.
+   * Wipes these machines and starts a new cluster on them. The first restores the backup, and the others
+   * replicate from it.
    */
   restore(machines: readonly Machine[], backup: readonly Uint8Array[]): void {
     const members = machines.map(({ name: nodeId, address }) => ({ nodeId, address }));
@@ -144,7 +144,10 @@ export class World {
     return new RaftCheckers(this.violations, { inFlight: knobs, electionTimeoutMsMax });
   }
 
-  /** Members show what speaks for them; the stranger that of a user, or of another cluster. */
+  /**
+   * Gives members their certificates. The attacker gets none, or that of a user, another cluster or an
+   * unknown node.
+   */
   private certify({ machines, seed }: Plan): void {
     const { identities } = this.network;
     const cluster = virtualCluster;
@@ -161,8 +164,8 @@ export class World {
   }
 
   /**
-   * Lets one event happen and looks at its node. Returns it; `undefined` when there is none up to `untilUs`.
-   * An exception that escapes from an event is a violation, and ends nothing but the event.
+   * Runs one event, checks its node and returns the event; `undefined` if none is due by `untilUs`. An
+   * uncaught exception is recorded as a violation and ends only that event.
    */
   step(untilUs: number): ScheduledEvent | 'escaped' | undefined {
     let event: ScheduledEvent | undefined;
@@ -180,7 +183,7 @@ export class World {
     return event;
   }
 
-  /** From now on a majority may go on without what was committed. */
+  /** Allows a majority to continue without committed entries from now on. */
   loseHistory(): void {
     this.isHistoryLost = true;
     this.violations.excuse(goneWithHistory);
@@ -209,16 +212,13 @@ export class World {
     machine.afterEvent();
   }
 
-  /**
-   * From now on the core's own invariants are checked around each of its steps; a broken one stops the
-   * node.
-   */
+  /** Wraps `raft.step` to check Raft's internal invariants around each step. A violation stops the node. */
   private watchSteps(name: string, raft: Raft): void {
     if (this.watched.has(raft)) return;
     this.watched.add(raft);
     this.checkers.replicaStarted(name, raft);
     const step = raft.step.bind(raft);
-    // Nothing but a step changes a core: as one leaves it, the next one finds it.
+    // Only a step changes Raft's state, so one step's `after` is the next one's `before`.
     let before = snapshotOf(raft);
     raft.step = (input): Output => {
       const output = step(input);
@@ -255,7 +255,7 @@ export class World {
   private toldStranger(from: string, frame: PeerFrame): void {
     this.strangers.told(from, frame);
     if (frame.kind === 'refusal') this.count('stranger refused');
-    // Nobody but who dials says hello without a proof that he was asked for.
+    // Only the dialing side sends a hello without a proof.
     if (frame.kind === 'hello' && frame.proof === undefined && this.isMember(from))
       this.count('stranger dialed');
   }
@@ -267,7 +267,7 @@ export class World {
   private happened(machine: Machine, event: NodeEvent): void {
     const isStateOther = event.kind === 'stateHashesDiffer' && !this.checkers.committed.isStateOther;
     if (event.kind === 'historiesDiffer' || isStateOther) {
-      // Nearly always a disk is set back only when nothing that it forgets is needed.
+      // Rollbacks normally happen only at safe moments. The exceptions suspend this invariant.
       this.violations.add('falseAlarm', machine.name, JSON.stringify(event));
     }
     if (event.kind === 'repairBegins') this.checkers.repairBegins(machine.nodeId);

@@ -1,5 +1,5 @@
-// Checks of what a test gives to its cluster. Each check returns the value in the form
-// that the cluster takes, or throws INVALID_ARGUMENT with what was given, what is allowed, and what to do.
+// Validates the arguments of the test cluster's methods. Each check returns the normalized value, or throws
+// INVALID_ARGUMENT with the given value and what is allowed.
 
 import { KvorumError } from '../../base/errors.js';
 import { membersMax } from '../../server/config/members.js';
@@ -26,7 +26,7 @@ function integerOf(value: unknown, name: string, min: number, max: number, fallb
   throw invalid(`${name} must be an integer ${min} .. ${max}, not ${shown(value)}`);
 }
 
-/** Refuses what is not an object, and names that are none of `known`. */
+/** Rejects non-objects and unknown option names. */
 function fieldsOf(options: unknown, call: string, known: readonly string[]): void {
   if (options === null || typeof options !== 'object') {
     throw invalid(`${call} takes an object of options, not ${shown(options)}`);
@@ -44,7 +44,10 @@ export function optionsOf(options: TestClusterOptions): { readonly nodes: number
   };
 }
 
-/** The name of a further client. `taken`: the names of all hosts; `count`: clients so far. */
+/**
+ * Returns the name for a new client. `taken` lists all host names, and `count` is the number of clients so
+ * far.
+ */
 export function clientNameOf(options: TestClientOptions, taken: readonly string[], count: number): string {
   fieldsOf(options, 'client', ['name', 'timeoutMs', 'limits']);
   if (count >= clientsMax) {
@@ -79,7 +82,7 @@ function checkHost(host: unknown, hosts: readonly string[]): void {
   throw invalid(`there is no host ${shown(host)}; the nodes and clients are ${hosts.join(', ')}`);
 }
 
-/** Two groups or more, of hosts that are in one of them only. */
+/** Requires at least two groups, with no host in more than one. */
 export function checkGroups(groups: readonly (readonly string[])[], hosts: readonly string[]): void {
   if (groups.length < 2 || groups.some((group) => !Array.isArray(group))) {
     throw invalid(`partition takes two groups of names or more, for example (['n1'], ['n2', 'n3'])`);
@@ -98,7 +101,7 @@ export function checkWay(from: unknown, to: unknown, hosts: readonly string[]): 
   if (from === to) throw invalid(`the way from ${shown(from)} to itself cannot be cut`);
 }
 
-/** The pieces of a backup, in their order. */
+/** Requires an array of backup chunks. */
 export function backupOf(backup: unknown): readonly Uint8Array[] {
   if (Array.isArray(backup) && backup.every((piece) => piece instanceof Uint8Array)) return backup;
   const advice = 'const backup = []; for await (const piece of await kv.backup()) backup.push(piece)';
@@ -116,7 +119,7 @@ export function checkCondition(condition: unknown): void {
   throw invalid(`waitFor takes a function that returns the condition, not ${shown(condition)}`);
 }
 
-/** Something was asked of a node that it cannot do in its state. */
+/** The error for an action that the node's current state does not allow. */
 export function wrongState(node: string, state: string, action: string, advice: string): KvorumError {
   return invalid(`cannot ${action} ${node}: it is ${state}; ${advice}`);
 }

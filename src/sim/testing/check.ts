@@ -1,4 +1,4 @@
-// What a test sees of the nodes of its cluster, and the comparison of their states. Reads only.
+// Read-only inspection of a test cluster: node status, replica comparison and the error for violations.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Violation } from '../checkers/violations.js';
@@ -31,9 +31,9 @@ export function viewOf({ name: id, process, node, incarnation: starts }: Machine
 }
 
 /**
- * Compares the states of all nodes that are up, pair by pair, where both have been; adds a violation for the
- * first pair that differs. "If a server has applied a log entry at a given index to its state machine, no
- * other server will ever apply a different log entry for the same index" (§5.4.3).
+ * Compares every pair of running nodes at the highest index that both have applied, and reports the first
+ * pair that differs. "If a server has applied a log entry at a given index to its state machine, no other
+ * server will ever apply a different log entry for the same index" (§5.4.3).
  */
 export function compareReplicas({ machines, violations }: World): void {
   const replicas = machines.flatMap(({ name, node }) =>
@@ -54,7 +54,7 @@ export function compareReplicas({ machines, violations }: World): void {
   }
 }
 
-/** What is broken, for people. `violations`: one or more. */
+/** Builds the error that reports `violations`, which must not be empty. */
 export function brokenError(
   violations: readonly Violation[],
   seed: number,

@@ -1,6 +1,6 @@
-// Clients of a test cluster: the public client over the production engine, on a machine of their own in the
-// virtual world. The engine here only tells the cluster's time that something is awaited, and the trace what
-// was asked and answered; it changes no request and no answer.
+// The test cluster's clients: the public client on the production engine, each on its own virtual machine.
+// The engine subclass only keeps virtual time running while a call is pending, and traces calls. It changes
+// no request or response.
 
 import { assertNever } from '../../base/assert.js';
 import { fromByteString } from '../../base/bytes.js';
@@ -11,11 +11,11 @@ import type { ClientEnv } from '../../client/engine/env.js';
 import type { EngineDone, EngineRequest } from '../../client/engine/requests.js';
 import { disposedError, type OpenCalls, type VirtualTime } from './time.js';
 
-/** What the cluster gives to the engines of its clients. */
+/** What the test cluster provides to its client engines. */
 export interface ClientSurroundings {
   readonly time: VirtualTime;
   readonly calls: OpenCalls;
-  /** For the trace. */
+  /** Adds a line to the trace. */
   readonly tell: (clientName: string, what: string) => void;
   readonly isDisposed: () => boolean;
 }
@@ -64,7 +64,7 @@ export class AwaitedEngine extends ClientEngine {
   }
 }
 
-/** The public client over `engine`. What it promises to callers is known to the cluster's open calls. */
+/** Creates the public client on `engine`, and registers every promise that it returns with `calls`. */
 export function clientOver(engine: ClientEngine, timeoutMs: number, calls: OpenCalls): KvorumClient {
   const client = new KvorumClient(engine, timeoutMs, (done) => done());
   for (const name of Object.getOwnPropertyNames(KvorumClient.prototype)) {
@@ -78,7 +78,10 @@ export function clientOver(engine: ClientEngine, timeoutMs: number, calls: OpenC
 
 type Method = (...parameters: unknown[]) => unknown;
 
-/** The method, with what it promises known to the open calls, itself or through the range that it returns. */
+/**
+ * Wraps a method so that the promise it returns, or the promises of a returned range, are registered with
+ * `calls`.
+ */
 function knownCall(method: unknown, owner: object, calls: OpenCalls): Method {
   return (...parameters) => {
     const result = calls.make(() => Reflect.apply(method as Method, owner, parameters));
@@ -88,8 +91,8 @@ function knownCall(method: unknown, owner: object, calls: OpenCalls): Method {
 }
 
 /**
- * A range, or an iterator over it, with what its methods promise known to the open calls. The methods run on
- * the range itself, so that the promises they make among themselves are none of the test's.
+ * Wraps a range or its iterator so that its methods' promises are registered with `calls`. The methods run on
+ * the original object, so their internal promises are not registered.
  */
 function knownRange(range: object, calls: OpenCalls): object {
   return new Proxy(range, {

@@ -1,5 +1,5 @@
-// How the members of a test cluster change: further machines whose nodes join it, members that leave, and
-// new nodes in the place of others. Asks the cluster as an operator does, and answers when it is done.
+// Adds, removes and replaces the members of a test cluster through the operator API, and restores it from a
+// backup. Each method resolves when the change is complete.
 
 import { BackupDecoder } from '../../backup/decoder.js';
 import { KvorumError } from '../../base/errors.js';
@@ -12,9 +12,9 @@ import { calmMachine } from './plan.js';
 /** Lets virtual time pass until the condition holds. */
 export type Wait = (condition: () => boolean) => Promise<unknown>;
 
-/** Ordinals of processes are scarce; a test that needs more is about something else. */
+/** Process ordinals are limited, and no reasonable test needs more machines. */
 const machinesMax = 90;
-/** Changes wait for each other, and for a newcomer to have caught up. */
+/** A change may wait for other changes, and for a learner to catch up. */
 const changeTimeoutMs = 30_000;
 
 export class Membership {
@@ -33,7 +33,7 @@ export class Membership {
     return this.world.machines.filter((machine) => !this.gone.has(machine));
   }
 
-  /** Resolves with the new machine once its node has what the others have. */
+  /** Resolves with the new machine once its node has caught up. */
   async add(replaced?: Machine): Promise<Machine> {
     const { world, machines } = this;
     if (replaced === undefined && machines.length >= membersMax) {
@@ -59,18 +59,20 @@ export class Membership {
     return machine;
   }
 
-  /** Resolves once all vote who will, and have what the backup holds. Throws `CORRUPT` or `FORMAT`. */
+  /**
+   * Resolves once all nodes have the backup's data and all promotions are done. Throws `CORRUPT` or `FORMAT`.
+   */
   async restore(backup: readonly Uint8Array[]): Promise<void> {
     const { world, machines } = this;
     checkBackup(backup);
     world.restore(machines, backup);
-    // An even number of voters would be of no use.
+    // An even number of voters would add no fault tolerance.
     const voters = machines.length - ((machines.length + 1) % 2);
     const isWhole = (): boolean => machines.filter((machine) => this.isIn(machine)).length === voters;
     await this.wait(() => machines.every(hasAll) && (machines.length === 1 || isWhole()));
   }
 
-  /** Resolves once the node is no member any more; its machine is gone then. */
+  /** Resolves once the node is removed and its machine is destroyed. */
   async remove(machine: Machine): Promise<void> {
     let answer: { readonly error: KvorumError | undefined } | undefined;
     const change = { change: 'remove', nodeId: machine.nodeId, by: undefined, address: undefined } as const;
@@ -80,7 +82,7 @@ export class Membership {
     await this.leave(machine);
   }
 
-  /** A leader hands over before it goes. */
+  /** Waits for another node to lead, then destroys the machine. */
   private async leave(machine: Machine): Promise<void> {
     const others = this.machines.filter((other) => other !== machine);
     await this.wait(() => others.some(({ node }) => node?.raft?.role === 'leader'));
@@ -103,14 +105,14 @@ export class Membership {
   }
 }
 
-/** Throws what is wrong with it while there is still something to lose. */
+/** Validates the backup before any data is destroyed. */
 function checkBackup(backup: readonly Uint8Array[]): void {
   const decoder = new BackupDecoder();
   for (const piece of backup) for (const part of decoder.push(piece)) void part;
   decoder.end();
 }
 
-/** Whether the node follows a leader, and has applied what that one has committed. */
+/** Whether the node knows a leader and has applied its whole log. */
 function hasAll({ node }: Machine): boolean {
   const raft = node?.raft;
   return raft?.leaderId !== undefined && raft.commitIndex > 1 && raft.appliedIndex === raft.lastIndex;

@@ -1,6 +1,5 @@
-// The world of a test cluster: an ordinary one, where nothing goes wrong by itself. Machines are alike and
-// fast, clocks exact, links in order and without loss; what happens is up to the test. The seed decides the
-// small things that differ from run to run on real machines: delays, election timeouts, ids.
+// The plan for a test cluster: identical fast machines, exact clocks and lossless ordered links. Only the
+// test injects faults. The seed determines what varies on real machines: delays, election timeouts and ids.
 
 import { defaultNodeConfig } from '../../server/config/node-config.js';
 import { wallStartMs } from '../world/epoch.js';
@@ -8,7 +7,7 @@ import type { MachinePlan, Plan } from '../plan/plan.js';
 
 const clockStartMsStep = 100_000;
 
-/** The machine at a position: `n1`, `n2`, … */
+/** The machine at an index, named `n1`, `n2`, … */
 export function calmMachine(position: number): MachinePlan {
   return {
     name: `n${position + 1}`,
@@ -35,7 +34,7 @@ export function calmPlan(seed: number, nodes: number): Plan {
     disk: { writeUsMin: 5, writeUsMean: 20, syncUsMin: 50, syncUsMean: 150 },
     store: { readUsMean: 20, batchUsMin: 100, batchUsMean: 500 },
     knobs: {
-      // Files live in memory: small segments, and a log that a test does not fill by accident.
+      // Files are in memory, so use small segments, and a quota that a test will not reach by accident.
       segmentBytes: 65_536,
       quotaBytes: 1_073_741_824,
       appendEntriesMax: raft.appendEntriesMax,

@@ -1,6 +1,5 @@
-// A whole cluster inside a test: production nodes and clients in a virtual world, without ports, files and
-// processes, in virtual time. This is the shell for tests of services that use kvorum; it decides nothing
-// about consensus, and what it finds broken it never keeps to itself. Source: design §2, "kvorum/testing".
+// An in-process cluster for testing services that use kvorum. It runs production nodes and clients in virtual
+// time, without ports, files or processes, and reports any invariant violation to the test.
 
 import { KvorumError } from '../../base/errors.js';
 import { timeoutOf } from '../../client/arguments.js';
@@ -20,14 +19,14 @@ import { disposedError, OpenCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
 import { showFields } from '../../client/printable.js';
 
-/** A cluster forms in less than a tenth of this. */
+/** Bootstrap takes less than a tenth of this. */
 const formingMs = 10_000;
-/** Virtual milliseconds between two looks of an asynchronous condition. */
+/** The polling interval for asynchronous conditions, in virtual milliseconds. */
 const pollMs = 10;
 
 /**
- * Makes a cluster and waits until it has a leader that all nodes know; some milliseconds of real time.
- * Rejects with INVALID_ARGUMENT naming the option that is wrong.
+ * Creates a cluster and waits until all nodes know its leader, which takes milliseconds of real time. Rejects
+ * with INVALID_ARGUMENT for an invalid option.
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const cluster = new TestCluster(check.optionsOf(options));
@@ -35,7 +34,7 @@ export async function testCluster(options: TestClusterOptions = {}): Promise<Tes
   return cluster;
 }
 
-/** What can stand still for a while. */
+/** A node or client that can be paused. */
 interface Pausable {
   readonly name: string;
   readonly state: string;
@@ -50,10 +49,12 @@ function isTruthy<T>(value: T): value is Exclude<T, Falsy> {
 }
 
 /**
- * Nodes are called n1, n2, …, and no name comes twice; what takes a node also takes `leader`, and says so
- * when there is none. Everything but `client`, `advance`, `waitFor`, changes of the nodes and the end happens
- * at once, in the moment of virtual time that `now` shows. Every method throws CLOSED after the cluster was
- * disposed, but `trace`, `hash` and `check`, which still tell how it ended.
+ * An in-process cluster that runs in virtual time. Create one with `testCluster`.
+ *
+ * Nodes are named n1, n2, …, and names are never reused. A method that takes a node also accepts
+ * `cluster.leader`, and throws if that is `undefined`. Faults take effect immediately, at the virtual time
+ * `now`; time passes only while a client call or an asynchronous method is pending. After `close`, every
+ * method except `trace`, `hash` and `check` throws CLOSED.
  */
 export class TestCluster implements AsyncDisposable {
   readonly seed: number;
@@ -62,13 +63,13 @@ export class TestCluster implements AsyncDisposable {
   readonly #calls: OpenCalls;
   readonly #members: Membership;
   readonly #clients = new Map<string, KvorumClient>();
-  /** Of the clients. */
+  /** The clients' processes, by name. */
   readonly #processes = new Map<string, VirtualProcess>();
-  /** Blocked ways, `from>to`. */
+  /** The blocked routes, as `from>to`. */
   readonly #cuts = new Set<string>();
   #disposed: Promise<void> | undefined;
   #isDisposed = false;
-  /** What is broken was told to somebody. */
+  /** Whether a violation has already been reported to the test. */
   #isTold = false;
 
   /** @internal Use `testCluster`. */
@@ -85,19 +86,19 @@ export class TestCluster implements AsyncDisposable {
     return Object.freeze(this.#members.machines.map(({ name }) => name));
   }
 
-  /** Virtual milliseconds since the cluster was made. */
+  /** Virtual milliseconds since the cluster was created. */
   get now(): number {
     return this.#world.scheduler.nowUs / 1000;
   }
 
-  /** Events that have happened so far. */
+  /** The number of simulated events so far. */
   get events(): number {
     return this.#world.scheduler.eventCount;
   }
 
   /**
-   * The running node that holds itself for the leader; of several the one in the newest term. A leader that
-   * was cut off holds itself for one until it has missed its followers for an election timeout.
+   * The running node that believes it is the leader; if several do, the one with the highest term. A
+   * partitioned leader keeps that belief for an election timeout.
    */
   get leader(): string | undefined {
     this.#use();
@@ -110,7 +111,7 @@ export class TestCluster implements AsyncDisposable {
     return leader;
   }
 
-  /** All nodes run and know one leader. */
+  /** Whether all nodes are running and agree on the leader. */
   get isReady(): boolean {
     const { leader } = this;
     const knows = ({ process, node }: Machine): boolean =>
@@ -119,8 +120,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * A new client, on a machine of its own: `name` (default c1, c2, …) is how `partition` and `cut` call it.
-   * It connects with its first call. At most 100.
+   * Creates a client on its own machine, which connects on its first call. `name` (default c1, c2, …)
+   * identifies it in `partition` and `cut`. A cluster has at most 100 clients.
    */
   client(options: TestClientOptions = {}): KvorumClient {
     this.#use();
@@ -148,8 +149,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Cuts all ways between hosts of different groups, in both directions; within a group, and to hosts that
-   * are in none, nothing changes. Hosts are nodes and clients. Cuts add up until `heal`.
+   * Blocks traffic in both directions between hosts (nodes or clients) in different groups. Traffic within a
+   * group, and with unlisted hosts, is unaffected. Partitions accumulate until `heal`.
    */
   partition(...groups: readonly (readonly string[])[]): void {
     this.#use();
@@ -162,8 +163,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Cuts one way only: what `from` sends does not reach `to` until `heal`. Connections that miss an answer
-   * by that break after some time, up to three seconds, as they do in real networks.
+   * Blocks traffic from `from` to `to`, in that direction only, until `heal`. As on a real network, affected
+   * connections break after a delay of up to three seconds.
    */
   cut(from: string, to: string): void {
     this.#use();
@@ -172,7 +173,7 @@ export class TestCluster implements AsyncDisposable {
     this.#block([[from, to]]);
   }
 
-  /** Mends everything that `partition` and `cut` cut. Nodes that are down or paused stay so. */
+  /** Undoes every `partition` and `cut`. Nodes that are down or paused stay that way. */
   heal(): void {
     this.#use();
     this.#tell('heal');
@@ -182,8 +183,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * The machine of a node loses power: what no sync had made durable is lost in part, nobody is told that its
-   * connections are gone. It stays down until `restart`.
+   * Simulates a power loss: some unsynced data is lost, and peers are not notified that the connections are
+   * gone. The node stays down until `restart`.
    */
   crash(node: string | undefined): void {
     const machine = this.#machineThatRuns(node, 'crash');
@@ -192,8 +193,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * The process of a node is killed, as with `kill -9`: its files stay as it left them, its connections are
-   * closed. It stays down until `restart`.
+   * Kills the node's process, like `kill -9`: its files are kept and its connections close. The node stays
+   * down until `restart`.
    */
   kill(node: string | undefined): void {
     const machine = this.#machineThatRuns(node, 'kill');
@@ -201,7 +202,7 @@ export class TestCluster implements AsyncDisposable {
     this.#takeDown(machine, 'kill');
   }
 
-  /** Starts a node that is down on what its disk holds. */
+  /** Starts a node that is down, with its existing disk. */
   restart(node: string | undefined): void {
     const machine = this.#machine(node);
     if (machine.isUp) {
@@ -212,8 +213,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * A node or a client stands still, as with SIGSTOP: it neither hears, sends nor notices time until
-   * `resume`. The code under test goes on: of a client only what it asks the cluster stands still.
+   * Pauses a node or client, like SIGSTOP: it handles no messages or timers until `resume`. Pausing a client
+   * suspends its calls, not the code under test.
    */
   pause(host: string | undefined): void {
     const { name, state, pause } = this.#pausable(host, 'pause');
@@ -222,7 +223,7 @@ export class TestCluster implements AsyncDisposable {
     pause();
   }
 
-  /** Whoever is paused goes on, with all that came due meanwhile. */
+  /** Resumes a paused node or client, which then handles its pending messages and timers. */
   resume(host: string | undefined): void {
     const { name, state, resume } = this.#pausable(host, 'resume');
     if (state !== 'paused') throw check.wrongState(name, state, 'resume', 'only who is paused is resumed');
@@ -231,70 +232,64 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Starts a further node, which joins the cluster. Resolves with its name once it has what the others have.
-   * So that the number of those who vote stays odd, it votes as soon as a second one has been added. At most
-   * 7 nodes. Rejects with TIMEOUT after 10 s of virtual time: most of the nodes must be there.
+   * Adds a node, and resolves with its name once it has caught up. To keep the number of voters odd, it
+   * becomes a voter only when a second node is added. A cluster has at most 7 nodes. Needs a running
+   * majority; rejects with TIMEOUT after 10 s of virtual time.
    */
   add(): Promise<string> {
     return this.#change('add a node', async () => (await this.#members.add()).name);
   }
 
   /**
-   * Ends the membership of a node for good. Resolves once the others go on without it; it is gone then, and
-   * none of `nodes`. Rejects with CONFLICT, and why, when they could not, and with INVALID_ARGUMENT for the
-   * last one.
+   * Removes a node permanently, and resolves once the cluster runs without it and it is gone from `nodes`.
+   * Rejects with CONFLICT if the cluster could not continue without it, and with INVALID_ARGUMENT for the
+   * last node.
    */
   remove(node: string | undefined): Promise<void> {
     return this.#change(`remove ${node}`, () => this.#members.remove(this.#machine(node)));
   }
 
   /**
-   * Starts a new node that takes the place of another one, which may be down, in one step. Resolves with its
-   * name once it votes; the other one is gone then, and none of `nodes`. Rejects as `add` does.
+   * Replaces a node, which may be down, with a new one in a single step. Resolves with the new name once that
+   * node is a voter and the old one is gone from `nodes`. Rejects like `add`.
    */
   replace(node: string | undefined): Promise<string> {
     return this.#change(`replace ${node}`, async () => (await this.#members.add(this.#machine(node))).name);
   }
 
   /**
-   * All nodes are lost at once, with their disks, and others in their places begin again with a backup: the
-   * pieces that `kv.backup()` gave, in an array. Clients stay and go on, as they do after
-   * `kvorum start --restore`. Resolves once the nodes have everything and vote. Rejects with CORRUPT, and
-   * changes nothing, when that is no whole backup.
+   * Destroys all nodes and their disks, and starts a new cluster from a backup: an array of the chunks from
+   * `kv.backup()`. Existing clients keep working, as after `kvorum start --restore`. Resolves once the nodes
+   * have the data and vote. Rejects with CORRUPT, and changes nothing, if the backup is incomplete or
+   * corrupt.
    */
   restore(backup: readonly Uint8Array[]): Promise<void> {
     return this.#change('restore', () => this.#members.restore(check.backupOf(backup)));
   }
 
-  /**
-   * What nodes run on, for tests of kvorum itself.
-   * @internal
-   */
+  /** The nodes' machines, for kvorum's own tests. @internal */
   get machines(): readonly Machine[] {
     return this.#members.machines;
   }
 
-  /** @internal For kvorum's own tests, which do things to the clocks of a client or a node. */
+  /** @internal For kvorum's own tests, which manipulate the clock of a client or node. */
   processOf(host: string): VirtualProcess | undefined {
     return this.#processes.get(host) ?? this.#machine(host).process;
   }
 
-  /**
-   * Settles as `work` does, for which no virtual time passes, whoever waits for the cluster meanwhile.
-   * @internal
-   */
+  /** Awaits `work` with virtual time stopped, even if other calls are pending. @internal */
   standStill<T>(work: Promise<T>): Promise<T> {
     return this.#time.standStill(work);
   }
 
-  /** A node as it is now. */
+  /** Returns a snapshot of a node's current state. */
   status(node: string | undefined): NodeView {
     return viewOf(this.#machine(node));
   }
 
   /**
-   * Lets so much virtual time pass; 0 lets happen what is due now. Also the way to sleep in code under test.
-   * Rejects with INTERNAL as soon as an invariant is broken.
+   * Advances virtual time by `ms`; 0 runs only the events that are due now. Use it instead of sleeping in the
+   * code under test. Rejects with INTERNAL as soon as an invariant is violated.
    */
   advance(ms: number): Promise<void> {
     return this.#calls.make(async () => {
@@ -304,32 +299,33 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Lets virtual time pass until `condition` returns something truthy, and resolves with it. It is asked
-   * after every event; one that returns a promise, 10 ms after that settled. Rejects with TIMEOUT after
-   * `timeoutMs` (default 10,000) of virtual time, but not while such a promise is pending, with what
-   * `condition` throws, with CLOSED at the end, and with INTERNAL as soon as an invariant is broken.
+   * Advances virtual time until `condition` returns a truthy value, and resolves with that value. The
+   * condition is evaluated after every event or, if it returns a promise, 10 ms after that promise settles.
+   *
+   * Rejects with TIMEOUT after `timeoutMs` (default 10,000) of virtual time, though not while such a promise
+   * is pending. Also rejects with any error that `condition` throws, with CLOSED if the cluster is closed,
+   * and with INTERNAL as soon as an invariant is violated.
    */
   waitFor<T>(condition: () => T | Promise<T>, options: WaitOptions = {}): Promise<Exclude<T, Falsy>> {
     return this.#calls.make(() => this.#waitFor(condition, options));
   }
 
-  /** What happened, a line each with its virtual time, oldest first; the newest 4,000 lines. */
+  /** Returns the last 4,000 trace lines, oldest first, each with its virtual time. */
   trace(): readonly string[] {
     return this.#world.trace.text;
   }
 
   /**
-   * Of everything that happened so far, 16 hexadecimal digits: the same for the same seed and the same calls
-   * at the same moments.
+   * Returns a hash of all events so far, as 16 hexadecimal digits. The same seed and the same calls at the
+   * same virtual times give the same hash.
    */
   hash(): string {
     return this.#world.scheduler.hash();
   }
 
   /**
-   * Throws INTERNAL if anything is broken that must never be: an invariant of the consensus, looked at after
-   * each event, a node that stopped by itself, or replicas that differ. That is a bug in kvorum, not in the
-   * code under test.
+   * Throws INTERNAL if a Raft invariant was violated (they are checked after each event), a node stopped
+   * unexpectedly, or replicas differ. Any of these is a bug in kvorum, not in the code under test.
    */
   check(): void {
     compareReplicas(this.#world);
@@ -338,16 +334,16 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Ends everything: what waits fails with CLOSED. Belongs into a `finally` where `await using` cannot be
-   * written, as in JavaScript on Node 20. Rejects with INTERNAL if something is broken that nobody was told
-   * of yet. May be called again, and returns the same promise then.
+   * Shuts the cluster down; pending calls fail with CLOSED. Call it in a `finally` block where `await using`
+   * is unavailable, as in JavaScript on Node 20. Rejects with INTERNAL if a violation has not been reported
+   * yet. Repeated calls return the same promise.
    */
   close(): Promise<void> {
     this.#disposed ??= this.#dispose();
     return this.#disposed;
   }
 
-  /** The same as `close`, by `await using`. */
+  /** Calls `close` at the end of an `await using` scope. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
@@ -365,7 +361,7 @@ export class TestCluster implements AsyncDisposable {
     this.#tell('dispose');
     compareReplicas(this.#world);
     this.#calls.silence();
-    // Who stands still never closes.
+    // A paused client would never finish closing.
     for (const process of this.#processes.values()) process.resume('timersFirst');
     const closing = [...this.#clients.values()].map((client) => client.close());
     this.#time.abandon(disposedError());
@@ -400,7 +396,7 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** In so many milliseconds from now. Whole microseconds, so that a deadline is reached and not neared. */
+  /** The virtual time `ms` from now, rounded to whole microseconds so that the clock reaches it exactly. */
   #microsecondsFrom(ms: number): number {
     return this.#world.scheduler.nowUs + Math.round(ms * 1000);
   }
@@ -434,7 +430,7 @@ export class TestCluster implements AsyncDisposable {
     return brokenError(violations, this.seed, this.#world.trace.text);
   }
 
-  /** What the test does is part of the run, and of its hash. */
+  /** Records a test action in the trace and in the run hash. */
   #tell(what: string): void {
     this.#world.trace.add('test', what);
     this.#world.scheduler.note(what);

@@ -1,23 +1,23 @@
-// Where virtual time meets promises. Time moves only while something asked of the cluster is not answered;
-// then events run in slices between which the promises of the test get their turn. A slice ends with the
-// event that answers something, so that whoever waited for it goes on at exactly that virtual moment: what a
-// test does next, and when, depends on nothing but the test and the seed. Must never look at real time.
+// Connects virtual time to promises. Time advances only while a call to the cluster is pending. Events run in
+// slices, between which the test's promises run. A slice ends with the event that completes a call, so the
+// caller resumes at exactly that virtual time, and a run depends only on the test and the seed. This file
+// must never read real time.
 
 import { KvorumError } from '../../base/errors.js';
 import type { World } from '../run/world.js';
 
-/** Taken when the module is loaded: fake timers that a test installs later must not stop the world. */
+/** Captured at load time, so that fake timers installed by a test cannot stop the simulation. */
 const runSoon = globalThis.setImmediate;
 
-/** Events run before the process may do something else, some milliseconds of real time. */
+/** The number of events per slice, a few milliseconds of real time. */
 const sliceEvents = 256;
-/** How far time may jump when nothing is scheduled at all; what is awaited always has a deadline. */
+/** How far time may jump when no event is scheduled. Every pending call has a deadline. */
 const idleStepUs = 1_000_000;
 
 interface Waiter {
-  /** Virtual microseconds; no event after this runs while it waits. */
+  /** The deadline in virtual microseconds. No later event runs while this waiter is pending. */
   readonly untilUs: number;
-  /** Asked after every event; without it only time is waited for. */
+  /** Evaluated after every event; `undefined` waits only for the deadline. */
   readonly holds: (() => boolean) | undefined;
   readonly resolve: (held: boolean) => void;
   readonly reject: (error: unknown) => void;
@@ -26,26 +26,26 @@ interface Waiter {
 export class VirtualTime {
   private readonly world: World;
   private readonly failure: () => Error | undefined;
-  /** Things asked of the cluster and not answered; each waiter is one of them. */
+  /** The number of pending calls, including waiters. */
   private awaited = 0;
-  /** Grows with each answer. */
+  /** The number of completed calls. */
   private answers = 0;
   private waiters: Waiter[] = [];
-  /** How to fail each wait for something that no event brings. */
+  /** The reject functions of pending `waitOutside` calls. */
   private readonly outsiders = new Set<(error: Error) => void>();
-  /** Why nobody can wait any more. */
+  /** Once set, every wait fails with this error. */
   private abandonedWith: Error | undefined;
-  /** A slice is scheduled or runs. */
+  /** Whether a slice is scheduled or running. */
   private isTurning = false;
   private isStill = false;
 
-  /** `failure`: what is wrong with the world, if anything is; waiting for time ends with it. */
+  /** `failure` returns the error for an invariant violation, if any. Waits reject with it. */
   constructor(world: World, failure: () => Error | undefined) {
     this.world = world;
     this.failure = failure;
   }
 
-  /** Something was asked of the cluster: time moves until as many `end` as `begin` were called. */
+  /** Registers a pending call. Time advances until every `begin` has had its `end`. */
   begin(): void {
     this.awaited++;
     if (this.isTurning) return;
@@ -53,16 +53,16 @@ export class VirtualTime {
     runSoon(() => this.slice());
   }
 
-  /** It was answered. */
+  /** Completes a pending call. */
   end(): void {
     this.awaited--;
     this.answers++;
   }
 
   /**
-   * Resolves with true as soon as `holds` is true after an event, or, when everything due up to `untilUs`
-   * (virtual microseconds, an integer not before now) has happened, with false. Rejects with what `holds`
-   * throws, with the failure of the world, or with CLOSED.
+   * Resolves with true as soon as `holds` returns true after an event, or with false once all events up to
+   * `untilUs` (an integer, not before now) have run. Rejects with an error thrown by `holds`, an invariant
+   * violation, or CLOSED.
    */
   wait(untilUs: number, holds?: () => boolean): Promise<boolean> {
     return new Promise((resolve, reject) => {
@@ -77,22 +77,22 @@ export class VirtualTime {
   }
 
   /**
-   * Settles as `answer` does, or rejects with CLOSED. No time passes for its sake: what it waits for may lie
-   * outside the world, and then how much time passed would depend on the speed of the machine.
+   * Awaits `answer`, or rejects with CLOSED. It does not advance virtual time: the promise may depend on real
+   * work, and the time that passed would then depend on the machine's speed.
    */
   async waitOutside<T>(answer: T): Promise<Awaited<T>> {
     const { promise: end, reject } = rejectable();
     if (this.abandonedWith === undefined) this.outsiders.add(reject);
     else reject(this.abandonedWith);
     try {
-      // An answer that is there already wins.
+      // An already settled value wins the race.
       return await Promise.race([answer, end]);
     } finally {
       this.outsiders.delete(reject);
     }
   }
 
-  /** Settles as `work` does, which happens outside of the world: no time passes before, whoever waits. */
+  /** Awaits real `work` with virtual time stopped, even if other calls are pending. */
   async standStill<T>(work: Promise<T>): Promise<T> {
     this.isStill = true;
     try {
@@ -102,7 +102,7 @@ export class VirtualTime {
     }
   }
 
-  /** Ends every wait, and each that is tried later, with the error. */
+  /** Rejects all current and future waits with the error. */
   abandon(error: Error): void {
     this.abandonedWith = error;
     for (const waiter of [...this.waiters]) this.remove(waiter, () => waiter.reject(error));
@@ -143,7 +143,7 @@ export class VirtualTime {
     }
   }
 
-  /** A waiter that is gone already, by what another one's condition did, is left alone. */
+  /** Ignores a waiter that another waiter's condition has already removed. */
   private remove(waiter: Waiter, settle: () => void): void {
     const position = this.waiters.indexOf(waiter);
     if (position < 0) return;
@@ -162,32 +162,33 @@ function rejectable(): { readonly promise: Promise<never>; readonly reject: (err
 }
 
 /**
- * The promises that were handed to the test and are not settled yet. When the cluster is disposed these end
- * with CLOSED; a test that is over no longer listens, and Node must not take that for a mistake.
+ * Tracks the unsettled promises returned to the test. Closing the cluster rejects them with CLOSED, and Node
+ * must not report those as unhandled rejections when the test has already ended.
  */
 export class OpenCalls {
   private readonly promises = new Set<Promise<unknown>>();
 
-  /** Makes the call and keeps the promise that it returns, if it returns one, until that is settled. */
+  /** Runs the call and tracks the promise that it returns, if any, until it settles. */
   make<T>(call: () => T): T {
     const result = call();
     if (!(result instanceof Promise)) return result;
-    // Two promises: to ask one whether it is settled is to handle its rejection, which is up to the test.
+    // Return a derived promise: observing the original marks its rejection as handled, which is the test's
+    // job.
     const promise = result.then();
     this.promises.add(promise);
-    // A turn later: what fails together with the call that ends the test is not listened to either.
+    // Drop it a tick later, so that calls that fail together with the test's last call are silenced too.
     const drop = (): void => void runSoon(() => this.promises.delete(promise));
     result.then(drop, drop);
     return promise as T;
   }
 
-  /** From now on nobody need listen to them. */
+  /** Marks all tracked promises as handled. */
   silence(): void {
     for (const promise of this.promises) promise.catch(() => undefined);
   }
 }
 
-/** What every use of a cluster that is gone gets. */
+/** The error for any use of a closed cluster. */
 export function disposedError(): KvorumError {
   return new KvorumError('CLOSED', 'the test cluster was disposed; make another one with testCluster()');
 }

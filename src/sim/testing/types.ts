@@ -1,19 +1,21 @@
-// What a test gives to its cluster, and what it sees of it. Only types: whoever installs the package reads
-// their declarations, and not those of a node.
+// The public option and result types of the test cluster. They are kept apart so that users' compilers do not
+// load the server's type declarations.
 
 import type { ClientLimits } from '../../client/engine/limits.js';
 
 export interface TestClusterOptions {
-  /** How many nodes, 1 to 7. Default 3. */
+  /** The number of nodes, 1 to 7. Default 3. */
   readonly nodes?: number | undefined;
-  /** An integer 0 .. 2^32-1; decides delays, election timeouts and ids. Default 1. */
+  /** An integer 0 .. 2^32-1 that determines delays, election timeouts and ids. Default 1. */
   readonly seed?: number | undefined;
 }
 
 export interface TestClientOptions {
-  /** How `partition` and `cut` call it. 1 to 64 letters, digits, `.`, `_` or `-`; default c1, c2, … */
+  /**
+   * The client's name in `partition` and `cut`: 1 to 64 letters, digits, `.`, `_` or `-`. Default c1, c2, …
+   */
   readonly name?: string | undefined;
-  /** Default of all its calls, virtual milliseconds. 1 .. 2^31-1; default 10,000. */
+  /** The default timeout of its calls in virtual milliseconds, 1 .. 2^31-1. Default 10,000. */
   readonly timeoutMs?: number | undefined;
   readonly limits?: Partial<ClientLimits> | undefined;
 }
@@ -23,22 +25,24 @@ export interface WaitOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-/** A node at one moment. Absent while it is not known: the node is down, or not yet part of a cluster. */
+/**
+ * A snapshot of a node's state. Optional fields are absent while the node is down or not yet in a cluster.
+ */
 export interface NodeView {
   readonly id: string;
   readonly state: 'running' | 'paused' | 'down';
-  /** How often it was started. */
+  /** The number of times it has been started. */
   readonly starts: number;
-  /** As the node sees itself. */
+  /** Its Raft role, as the node sees it. */
   readonly role?: string;
-  /** Whom the node takes for the leader. */
+  /** The node that it believes is the leader. */
   readonly leader?: string;
   readonly term?: number;
   readonly lastIndex?: number;
   readonly commitIndex?: number;
   readonly appliedIndex?: number;
-  /** Of the store, after what was applied. */
+  /** The store's revision at `appliedIndex`. */
   readonly revision?: number;
-  /** Of the replicated state after `appliedIndex`: equal on all nodes that applied as much. */
+  /** A hash of the replicated state at `appliedIndex`; equal on all nodes at the same index. */
   readonly stateHash?: string;
 }

@@ -1,6 +1,6 @@
-// Somebody who takes a lock by a lease, writes what only its holder may write, and lets go again; with the
-// lease of the production client in it. He believes what his lease says of itself, and writes under the guard
-// of the lock and without it: only the guarded writes are promised to be the holder's.
+// A workload that repeatedly acquires a lock with a production client lease, writes, and releases it. It
+// trusts the lease's own expiry estimate, and writes both with and without a fencing guard. Only the guarded
+// writes are guaranteed to come from the current holder.
 
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -13,24 +13,24 @@ import type { MarkName } from '../run/marks.js';
 import type { StartedClient } from '../world/client.js';
 import type { Scheduler } from '../world/scheduler.js';
 
-/** Before all keys of the other workloads: what reads a range of those sees none of these. */
+/** These keys sort before the main workload's keys, so its range reads never see them. */
 export const leaseKeys = {
   lock: 'held/lock',
   guarded: 'held/guarded',
   unguarded: 'held/unguarded',
 } as const;
 
-/** One time that he had the lock. */
+/** One period of holding the lock. */
 export interface Holding {
   readonly name: string;
   readonly token: Revision;
-  /** By his own clock his lease lives until then, microseconds; known after each event of his process. */
+  /** When the holder believes its lease expires. Updated after each event of its process. */
   aliveUntilUs: number;
 }
 
 export interface LeaseholderContext {
   readonly scheduler: Scheduler;
-  /** From then on he takes no lock. */
+  /** No lock is acquired after this time. */
   readonly healedMs: number;
   count(mark: MarkName): void;
 }
@@ -47,7 +47,7 @@ export class Leaseholder {
   private readonly client: StartedClient;
   private readonly keeper: LeaseKeeper;
   private lease: OpenLease | undefined;
-  /** While he believes that he has the lock. */
+  /** Set while it believes that it holds the lock. */
   private holding: Holding | undefined;
 
   constructor(context: LeaseholderContext, name: string, plan: LeaseholderPlan, client: StartedClient) {
@@ -63,7 +63,7 @@ export class Leaseholder {
     return this.client.process;
   }
 
-  /** To be called after each event of his process: notes what his lease says then. */
+  /** Records the lease's remaining time. Call after each event of the holder's process. */
   look(): void {
     const { lease, holding } = this;
     if (holding === undefined || lease === undefined) return;
@@ -105,7 +105,7 @@ export class Leaseholder {
       if (this.lease !== lease) return;
       const isTaken = !KvorumError.is(answer) && answer.kind === 'written' && answer.code === 'OK';
       if (!isTaken) {
-        // What became of a write that failed is not known: the lease takes the lock with it.
+        // After an unknown outcome, abandon the lease. Its expiry releases the lock if the write succeeded.
         if (KvorumError.is(answer) && answer.outcome !== 'none') this.letGo(false);
         else this.after(againMs, () => this.takeLock(leaseId));
         return;
@@ -146,7 +146,7 @@ export class Leaseholder {
     this.write({ operation: { kind: 'put', key: leaseKeys.unguarded, value } }, () => undefined);
   }
 
-  /** Otherwise his lease ends by itself, some time later. */
+  /** Gives up the lease. Without `isRevoked` it is left to expire. */
   private letGo(isRevoked: boolean): void {
     const { lease, holding } = this;
     if (lease === undefined) return;
@@ -158,7 +158,7 @@ export class Leaseholder {
     this.write({ operation: { kind: 'revokeLease', leaseId: lease.id } }, () => undefined);
   }
 
-  /** He knows that his lease is over, whoever ended it. */
+  /** Called when the holder learns that its lease has ended, for any reason. */
   private ended(): void {
     if (KvorumError.is(this.lease?.end, 'LEASE_NOT_FOUND')) this.context.count('lease lost');
     this.holding = undefined;

@@ -1,6 +1,6 @@
-// A transaction as `transact` of the client does it, request by request: all keys are read at one revision,
-// and what becomes of them is written if none has changed since. That one waits with promises, which no run
-// of the simulator can do. Must not begin again once it has written: it may have taken effect.
+// A callback version of the client's `transact`, because the simulator cannot await promises. It reads all
+// keys at one revision, and writes the new values if none has changed. It must not restart after sending the
+// write, which may have taken effect.
 
 import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -19,12 +19,12 @@ export class ReadThenWrite {
   private readonly readFrom: ReadFrom;
   private readonly timeLeftMs: () => number;
   private readonly end: (result: OperationResult) => void;
-  /** What everything is read at; 0 before the first read, and where there was nothing at all. */
+  /** The revision of all reads; 0 before the first read, or if the store was empty. */
   private revision = 0;
-  /** Of the steps so far. */
+  /** The record read for each step so far. */
   private found: (KeyRecord | undefined)[] = [];
 
-  /** `steps`: on lists and counters, each on a key of its own. */
+  /** `steps` must be on lists and counters, each on a different key. */
   constructor(
     engine: Submitter,
     steps: readonly HistoryStep[],
@@ -58,7 +58,7 @@ export class ReadThenWrite {
     }
     const request = { kind: 'get', key: keyOf(step.k), ...readAt(this.revision, this.readFrom) } as const;
     this.engine.submit(request, this.timeLeftMs(), (answer) => {
-      // History was compacted beyond what it reads.
+      // The read revision was compacted, so start again.
       if (KvorumError.is(answer, 'COMPACTED')) this.begin();
       else if (KvorumError.is(answer) || answer.kind !== 'got') this.fail(answer);
       else {

@@ -1,4 +1,4 @@
-// Calls of the workload as the production engine takes them, and its answers as the history keeps them.
+// Converts workload calls to client engine requests, and engine responses to history results.
 
 import { assertNever } from '../../base/assert.js';
 import { fromByteString, toBytes } from '../../base/bytes.js';
@@ -17,7 +17,7 @@ export interface Submitter {
 
 const decoder = new TextDecoder();
 
-/** The call as the engine takes it; a transaction as steps that the cluster does. */
+/** Builds the engine request for a call. A transaction's steps run on the server. */
 export function requestOf(call: OperationCall, readFrom: ReadFrom): EngineRequest {
   const linearizable = readAt(0, readFrom);
   switch (call.kind) {
@@ -57,7 +57,7 @@ export function requestOf(call: OperationCall, readFrom: ReadFrom): EngineReques
   }
 }
 
-/** `revision` 0: the newest. */
+/** Revision 0 reads the latest state. */
 export function readAt(revision: number, readFrom: ReadFrom): ReadOptions {
   return { consistency: { kind: 'linearizable' }, revision, minRevision: 0, readFrom };
 }
@@ -109,7 +109,7 @@ export function resultOf(call: OperationCall, answer: EngineResult | KvorumError
       );
       const code = answer.path === '\x01' ? 'OK' : 'CONFLICT';
       const written = { kind: 'written', code, revision: answer.revision, count: 0 } as const;
-      // What the steps gave is gone where history was compacted since.
+      // The step results are missing if history was compacted in the meantime.
       return found.length === 0 ? written : { ...written, found };
     }
     case 'counted':

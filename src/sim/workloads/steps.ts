@@ -1,5 +1,5 @@
-// Lists, sets and counters in the store, and the steps on them as the cluster does them. A list is a value
-// that ends with a comma after each element; a set is one key for each member; a counter is a number as text.
+// Maps list, set and counter steps to store operations. A list is one value with a comma after each element,
+// a set has one key per member, and a counter is a decimal string.
 
 import { assertNever } from '../../base/assert.js';
 import { type ByteString, toByteString, toBytes } from '../../base/bytes.js';
@@ -16,18 +16,21 @@ export function keyOf(key: string): ByteString {
   return toByteString(toBytes(key));
 }
 
-/** Where a set has a member. */
+/** The key that stores a member of a set. */
 export function memberKey(set: string, member: string): string {
   return `${set}/${member}`;
 }
 
 function elementsOf(value: string): string[] {
   const elements = value.split(',');
-  // Whatever stands behind the last comma is part of no element, and shown as one.
+  // Text after the last comma is malformed. Return it as an element so that the checker reports it.
   return elements.at(-1) === '' ? elements.slice(0, -1) : elements;
 }
 
-/** All steps at once. What only reads is a read; a single member is put if it is absent, without more. */
+/**
+ * Builds one request for all steps: a read-only transaction if none writes, or a conditional put for a single
+ * `add`.
+ */
 export function requestOfSteps(steps: readonly HistoryStep[], read: ReadOptions): EngineRequest {
   const [first] = steps;
   if (steps.length === 1 && first?.op === 'add') {
@@ -43,7 +46,7 @@ export function requestOfSteps(steps: readonly HistoryStep[], read: ReadOptions)
   return { kind: 'readTransaction', operation, ...read };
 }
 
-/** The key has this modRevision; 0: it does not exist. */
+/** A comparison that the key has this modRevision; 0 means that it does not exist. */
 export function unchangedSince(revision: number, key: string): CompareNumber {
   return { kind: 'modRevision', of: keyOf(key), relation: '=', number: revision };
 }
@@ -69,7 +72,7 @@ function kvStepOf(step: HistoryStep): KvStep {
   }
 }
 
-/** What was done and read, of an answer to `requestOfSteps`. */
+/** Converts the response to `requestOfSteps` into the executed steps with their results. */
 export function resultOfSteps(steps: readonly HistoryStep[], answer: EngineResult): OperationResult {
   if (answer.kind === 'written') {
     const { code, revision } = answer;
@@ -82,7 +85,7 @@ export function resultOfSteps(steps: readonly HistoryStep[], answer: EngineResul
   if (path !== '\x01') return { kind: 'transacted', code: 'CONFLICT', revision, steps: [] };
   let told = 0;
   const done = steps.flatMap((step) => {
-    // A put tells nothing. Nor does anything where history was compacted before the answer was made.
+    // A put has no result, and no step has one if history was compacted before the response was built.
     const records = step.op === 'add' ? undefined : results[told++]?.records;
     if (records === undefined) return [step];
     const reading = readingOf(
@@ -94,7 +97,9 @@ export function resultOfSteps(steps: readonly HistoryStep[], answer: EngineResul
   return { kind: 'transacted', code: 'OK', revision, steps: done };
 }
 
-/** What the values say of that which the step is about: one of a list or counter, if there is any. */
+/**
+ * Builds the read step for the stored values: at most one for a list or counter, one per member for a set.
+ */
 export function readingOf({ op, k }: HistoryStep, values: readonly string[]): HistoryStep {
   switch (op) {
     case 'append':

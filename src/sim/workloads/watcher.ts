@@ -1,6 +1,5 @@
-// A watch of a run, with the subscription of the production client in it: it writes down what it is given,
-// reads at once or in bursts, and may be ended at any moment and go on in another process from where its
-// reader was.
+// A workload that watches keys with the production client's subscription and records what it receives. It
+// reads immediately or in bursts, and can restart in a new process from its last read position.
 
 import type { StreamReader } from '../../client/engine/streams.js';
 import type { Entry } from '../../client/entry.js';
@@ -19,18 +18,18 @@ import type { Scheduler } from '../world/scheduler.js';
 
 export interface WatcherContext {
   readonly scheduler: Scheduler;
-  /** From then on no process of a watch ends, and whoever was slow reads at once. */
+  /** After this time watchers stop restarting and read immediately. */
   readonly healedMs: number;
   /** A new process on the same machine. */
   startClient(): StartedClient;
-  /** The newest that any node has applied. */
+  /** The highest compacted revision that any node has applied. */
   compactedRevision(): Revision;
   count(mark: MarkName): void;
 }
 
 export class Watcher {
   readonly record: WatchRecord;
-  /** When more had arrived than ever before, microseconds. */
+  /** When the watch last advanced to a new highest revision. */
   advancedUs = 0;
   private readonly context: WatcherContext;
   private readonly plan: WatcherPlan;
@@ -38,14 +37,14 @@ export class Watcher {
   private subscription: Subscription | undefined;
   private life: WatchLife | undefined;
   private unread: Arrived[] = [];
-  /** Everything before it was read; `undefined` while nothing says where the watch begins. */
+  /** The resume position; `undefined` until the watch's start is known. */
   private place: WatchPosition | undefined;
   private marked: Revision = 0;
-  /** The highest that was marked, in whatever process. */
+  /** The highest revision that the status has reported in any process. */
   private furthest: Revision = 0;
   private nodeId: string | undefined;
 
-  /** It begins in the process of `client`, which others use, too. */
+  /** The watch starts in the process of `client`, which other workloads share. */
   constructor(context: WatcherContext, name: string, plan: WatcherPlan, client: StartedClient) {
     const { prefix, from, previous, atMs, afterRevision } = plan;
     this.record = { name, prefix, from, previous, lives: [] };
@@ -60,17 +59,17 @@ export class Watcher {
     return this.client.process;
   }
 
-  /** A node may send it one payload, whatever its length, and waits until that was read. */
+  /** Whether the window allows only one unread payload, of any size. */
   get hasLeastWindow(): boolean {
     return this.plan.windowBytes === 1;
   }
 
-  /** Its reader has had everything through the revision. */
+  /** Whether everything through the revision has been read. */
   hasRead(revision: Revision): boolean {
     return this.unread.length === 0 && (this.subscription?.status.revision ?? 0) >= revision;
   }
 
-  /** To be called after each event of its process: notes what the status says then. */
+  /** Records the revision in the watch's status. Call after each event of its process. */
   look(): void {
     const revision = this.subscription?.status.revision ?? 0;
     if (revision === this.marked) return;
@@ -105,15 +104,15 @@ export class Watcher {
     scheduler.schedule(restartsEveryMs * 1000, 'workload', client.process, () => this.restart());
   }
 
-  /** The process ends with all that was not read, and another one goes on. */
+  /** Ends the process, dropping unread events, and resumes in a new one. */
   private restart(): void {
     const { subscription, client, context } = this;
-    // Whoever has read everything may go on from where the status says that he is.
+    // With nothing unread, the watch may resume from the revision in its status.
     const reached = subscription?.status.revision ?? 0;
     if (this.unread.length === 0 && reached > (this.place?.revision ?? 0)) this.place = { revision: reached };
     subscription?.close();
     this.unread = [];
-    // The first process is not its own.
+    // The first process is shared, so it must keep running.
     if (this.record.lives.length > 1) client.engine.close(() => client.process.kill());
     this.client = context.startClient();
     context.count('watch went on in another process');
@@ -151,7 +150,7 @@ export class Watcher {
     this.life?.notes.push(note);
   }
 
-  /** The client's engine, with the window of the plan: a watcher that is slow is to be met often. */
+  /** Wraps the engine to use the plan's window size, so that watchers often fall behind. */
   private engineOf({ engine }: StartedClient): SubscriptionEngine {
     return {
       alarm: (callback) => engine.alarm(callback),
@@ -172,7 +171,7 @@ export class Watcher {
     };
   }
 
-  /** A client goes on with another node, whatever one has said: nobody else would hear of it. */
+  /** Records payloads that the client rejects. It would otherwise switch nodes silently and hide the bug. */
   private listeningIn(reader: StreamReader): StreamReader {
     return {
       data: (payload) => {

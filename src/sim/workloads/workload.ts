@@ -1,7 +1,6 @@
-// The clients of a run. Each is a process with the production client engine; it works off its part of the
-// plan with at most so many requests at once, and writes down what it asked, when, and what it was told.
-// Keys are few and values unique, so that every value in the store's history can be traced to the one
-// request that may have put it there.
+// The simulated clients. Each is a process that runs its planned operations on the production client engine,
+// with bounded concurrency, and records calls and responses. Values are unique, so every value in the store's
+// history can be traced to one request.
 
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -23,7 +22,7 @@ export interface WorkloadContext {
 
 const rangeLimit = 100;
 
-/** One client working off its operations. */
+/** Runs one client's operations. */
 export class ClientWorkload {
   private readonly context: WorkloadContext;
   private readonly plan: ClientPlan;
@@ -31,10 +30,10 @@ export class ClientWorkload {
   /** The modRevision of each key as this client last saw it; 0: it did not exist. */
   private readonly known = new Map<string, number>();
   private nextNumber = 1;
-  /** Requests without an answer. */
+  /** The requests in flight. */
   private readonly open = new Set<OperationRecord>();
   private planned: number;
-  /** The newest revision that this client has heard of. */
+  /** The highest revision that this client has seen. */
   private newest = 0;
   private pausedAtUs: number | undefined;
   private readFrom: ReadFrom;
@@ -62,17 +61,17 @@ export class ClientWorkload {
     return this.plan.name;
   }
 
-  /** Requests without an answer. */
+  /** The number of requests in flight. */
   get outstanding(): number {
     return this.open.size;
   }
 
-  /** Everything planned has been asked and answered. */
+  /** Whether all planned operations have completed. */
   get isIdle(): boolean {
     return this.planned === 0 && this.waiting.length === 0 && this.outstanding === 0;
   }
 
-  /** Stops the process; without effect when it is stopped. */
+  /** Pauses the process, unless it is already paused. */
   pause(): void {
     const { process, scheduler } = this.context;
     if (this.pausedAtUs !== undefined) return;
@@ -80,7 +79,7 @@ export class ClientWorkload {
     process.pause();
   }
 
-  /** Goes on; what waits for an answer cannot have been told of a deadline that passed meanwhile. */
+  /** Resumes the process. Pending deadlines are extended by the pause, during which no timeout could fire. */
   resume(): void {
     const { process, scheduler } = this.context;
     if (this.pausedAtUs === undefined) return;
@@ -90,12 +89,12 @@ export class ClientWorkload {
     process.resume('timersFirst');
   }
 
-  /** From now on it reads where an answer in time is promised. */
+  /** Makes the client read from the leader, where a timely response is guaranteed. */
   readFromLeader(): void {
     this.readFrom = 'leader';
   }
 
-  /** Asks the node at the address, outside the history: it writes no key. */
+  /** Sends a format upgrade to `address`. It changes no key, so it is not recorded in the history. */
   raiseFormat(address: string, level: number, done: (error: KvorumError | undefined) => void): void {
     const request = { kind: 'raiseFormat', level, endpoint: address } as const;
     this.context.engine.submit(request, this.plan.timeoutMs, (answer) => {
@@ -103,9 +102,7 @@ export class ClientWorkload {
     });
   }
 
-  /**
-   * History before what it has last heard of, but for so many revisions. Outside the history: no key changes.
-   */
+  /** Compacts to `keptRevisions` below the latest revision seen. It changes no key, so it is not recorded. */
   private compact(keptRevisions: number): void {
     const revision = this.newest - keptRevisions;
     if (revision < 1) return;
@@ -113,7 +110,7 @@ export class ClientWorkload {
     this.context.engine.submit(request, this.plan.timeoutMs, () => undefined);
   }
 
-  /** Asks at once, outside the plan. */
+  /** Starts a call immediately, regardless of the concurrency limit. */
   run(call: OperationCall, done: (operation: OperationRecord) => void): void {
     const { scheduler, history, engine } = this.context;
     const operation = history.begin(this.plan.name, call, scheduler.nowUs, this.plan.timeoutMs);
@@ -124,7 +121,7 @@ export class ClientWorkload {
       operation.result = result;
       this.learn(operation);
       done(operation);
-      // What is asked outside the plan takes a place too.
+      // Unplanned calls also count toward the limit, so any completion may free a slot.
       this.begin();
     };
     if (call.kind === 'transaction' && call.readsFirst) {
@@ -138,7 +135,7 @@ export class ClientWorkload {
     );
   }
 
-  /** A put with a value that nothing else in the run has. */
+  /** Builds a put whose value is unique in the run. */
   freshPut(key: string, condition?: number, valueBytes = 0): Extract<OperationCall, { kind: 'put' }> {
     return { kind: 'put', key, value: `${this.freshName()}-`.padEnd(valueBytes, '.'), condition };
   }

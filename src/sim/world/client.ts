@@ -1,6 +1,6 @@
-// A client of the virtual world: a process of its own with the production engine in it. What it asks and what
-// becomes of its answers is its owner's (workloads/, testing/client.ts). Its clock is exact and its
-// processor takes no time: what clients suffer comes from the ways to the nodes, or from a pause.
+// Creates a simulated client: a virtual process that runs the production client engine. Its owner (workloads/
+// or testing/client.ts) supplies the requests. Its clock is exact and its CPU time is zero, so only network
+// faults and pauses affect it.
 
 import { ClientEngine } from '../../client/engine/engine.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../client/engine/env.js';
@@ -15,7 +15,7 @@ export interface StartedClient {
   readonly engine: ClientEngine;
 }
 
-/** The process of a client and what its engine may know of the world; `handler` is asked for late. */
+/** Creates a client's process and its engine's environment. `handler` is resolved lazily. */
 export function clientProcess(
   scheduler: Scheduler,
   network: VirtualNetwork,

@@ -1,8 +1,8 @@
-// Stateless randomness: every decision of the virtual world is a hash of the seed, the stream it belongs to
-// and a counter within that stream. Leaving one fault out of a plan therefore does not reshuffle the others,
-// which keeps shrinking stable. Must never hold state.
+// Stateless randomness: each decision in the simulation is a hash of the seed, a stream id and a counter.
+// Removing one fault from a plan therefore does not reshuffle the others, which keeps shrinking stable. This
+// file must never hold global state.
 
-/** 32 uniform bits decided by the three numbers (each taken modulo 2^32). */
+/** 32 uniform bits determined by the three numbers (each taken modulo 2^32). */
 export function roll32(seed: number, stream: number, counter: number): number {
   let h = Math.imul(seed ^ 0x9e3779b9, 0x85ebca6b);
   h = mix(h ^ Math.imul(stream + 0x7f4a7c15, 0xc2b2ae35));
@@ -10,26 +10,23 @@ export function roll32(seed: number, stream: number, counter: number): number {
   return mix(h) >>> 0;
 }
 
-/** A uniform number in [0, 1) decided by the three numbers. */
+/** A uniform number in [0, 1) determined by the three numbers. */
 export function roll(seed: number, stream: number, counter: number): number {
   return roll32(seed, stream, counter) / 0x1_0000_0000;
 }
 
-/** A stream number for a named thing, so that streams of different things do not run together. */
+/** Derives a stream id from a name, so that different components get independent streams. */
 export function streamOf(name: string): number {
   let h = 0x811c9dc5;
   for (let i = 0; i < name.length; i++) h = Math.imul(h ^ name.charCodeAt(i), 0x01000193);
   return mix(h) >>> 0;
 }
 
-/**
- * One stream of rolls with its own counter: for decisions that come one after the other about the same
- * thing.
- */
+/** A random stream with its own counter, for one component's sequence of decisions. */
 export class Dice {
   private readonly seed: number;
   private readonly stream: number;
-  /** Rolls made so far. */
+  /** The number of values drawn so far. */
   private counter = 0;
 
   constructor(seed: number, name: string) {

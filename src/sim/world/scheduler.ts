@@ -1,12 +1,13 @@
-// The heart of the virtual world: one heap of events ordered by (time, sequence), one clock that only moves
-// when an event is taken, and the rolling hash that tells two runs apart. Nothing here or above it may look
-// at real time or draw real randomness; ties are broken by the order of scheduling.
+// The discrete-event scheduler: a heap of events ordered by (time, sequence), the virtual clock, and a
+// rolling hash that identifies the run. Ties are broken by scheduling order. No simulation code may use real
+// time or real randomness.
 
 import { assert } from '../../base/assert.js';
 import { Hash64 } from '../../base/hash.js';
 
 /**
- * What an event is about. The number goes into the hash; `timer` and `defer` matter when a process resumes.
+ * Event kinds and their codes in the hash. `timer` and `defer` also determine the order when a process
+ * resumes.
  */
 const eventKinds = {
   timer: 1,
@@ -21,17 +22,17 @@ const eventKinds = {
 
 export type EventKind = keyof typeof eventKinds;
 
-/** Whose events are scheduled: one run of one program. */
+/** The process that an event belongs to. */
 export interface EventOwner {
   readonly name: string;
   /** Identifies the program in the hash. */
   readonly ordinal: number;
   readonly state: 'running' | 'paused' | 'dead';
-  /** Later events wait until then. */
+  /** The process's events wait until this time. */
   readonly busyUntilUs: number;
   /** Keeps an event that came due while it is paused. */
   hold(event: ScheduledEvent): void;
-  /** An event of it has run. */
+  /** Charges the CPU time of one event. */
   spend(): void;
 }
 
@@ -41,22 +42,22 @@ export interface ScheduledEvent {
   /** Order of scheduling; breaks ties. */
   sequence: number;
   readonly kind: EventKind;
-  /** Whose event it is: dropped when that process is dead, held back while it is paused. */
+  /** The event is dropped if this process is dead, and held while it is paused. */
   readonly process: EventOwner | undefined;
-  /** What is delivered, for the hash. */
+  /** The delivered bytes, for the hash. */
   readonly payload: Uint8Array | undefined;
   readonly run: () => void;
   cancelled: boolean;
 }
 
-/** Bytes hashed from either end of a payload; whole messages of ordinary size. */
+/** The bytes hashed at each end of a payload. Typical messages are hashed completely. */
 const payloadHashBytes = 512;
 
 export class Scheduler {
   /** Binary heap: every parent is due before its children. */
   private readonly heap: ScheduledEvent[] = [];
   private nextSequence = 1;
-  /** Of the event that runs now. */
+  /** The sequence number of the running event. */
   private currentSequence = 0;
   private readonly rolling = new Hash64();
   /** Microseconds since the world began. Never goes back. */
@@ -64,7 +65,7 @@ export class Scheduler {
   /** Events run so far; dropped and cancelled ones are not counted. */
   eventCount = 0;
 
-  /** Calls `run` after `delayUs` (0 or more) of virtual time, in the name of `process` if one is given. */
+  /** Calls `run` after `delayUs` (0 or more) of virtual time, as an event of `process` if one is given. */
   schedule(
     delayUs: number,
     kind: EventKind,
@@ -97,9 +98,8 @@ export class Scheduler {
   }
 
   /**
-   * Puts events that were held back into the heap again, due now, in the given order and before everything
-   * else that is due now: what waited longer on a link must not be overtaken by what arrives at this very
-   * moment.
+   * Requeues held events in the given order, ahead of everything else that is due now. A held message must
+   * not be overtaken by one that arrives on the same link at this instant.
    */
   release(events: readonly ScheduledEvent[]): void {
     for (const [position, event] of events.entries()) {
@@ -109,7 +109,7 @@ export class Scheduler {
     }
   }
 
-  /** The timers of a process that are not due yet come so much later. */
+  /** Delays all pending timers of a process by `byUs`. */
   postponeTimers(process: EventOwner, byUs: number): void {
     const events = this.heap.splice(0);
     for (const event of events) {
@@ -134,7 +134,7 @@ export class Scheduler {
         continue;
       }
       if (process !== undefined && process.busyUntilUs > event.timeUs) {
-        // Its sequence stays, so that events that wait for the same processor keep their order.
+        // Keep its sequence number, so that events waiting for the same CPU stay in order.
         event.timeUs = process.busyUntilUs;
         this.push(event);
         continue;

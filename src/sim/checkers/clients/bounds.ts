@@ -1,18 +1,18 @@
-// What may be under way is bounded: a follower that does not answer must not make its leader's memory grow.
-// Looked at whenever a leader changed in any way, which a message that leaves alone does not do; so an excess
-// is seen at the latest when the next entry comes.
+// Checks the leader's in-flight limits: an unresponsive follower must not make the leader's memory grow. The
+// check runs when the leader's state changes, not on every send, so an excess is seen at the latest with the
+// next entry.
 
 import type { Observation, RaftChecker } from '../raft/node-view.js';
 import type { Violations } from '../violations.js';
 
-/** Of one leader to one follower, as in the configuration of the core. */
+/** Limits per follower, as in the Raft configuration. */
 export interface InFlightLimits {
   readonly inFlightMessagesMax: number;
   readonly inFlightBytesMax: number;
   readonly appendBytesMax: number;
 }
 
-/** One entry may be larger than a whole message should be. */
+/** A single entry may exceed the size limit of a message. */
 const entryBytesMax = 2 * 1_048_576;
 
 export class BoundsChecker implements RaftChecker {

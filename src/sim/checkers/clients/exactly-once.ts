@@ -1,8 +1,9 @@
-// Exactly-once: a write takes place once, whatever was sent again and whatever the client was told; one that
-// failed without effect takes place never; and each write has a revision of its own. In a run of the
-// simulator the store's history says how often a value was written (values are unique there). In a history
-// file the answers say it: a value that one operation wrote and that is found under two revisions, or a key
-// whose version has grown by more than the writes that can have made it grow.
+// Checks exactly-once semantics: a write is applied at most once regardless of retries, a write that
+// definitely failed is never applied, and each write has its own revision.
+//
+// In a simulation values are unique, so the store's history shows how often each was written. In a history
+// file only responses are available: a duplicate shows as one value at two revisions, or as a version that
+// grew by more than the possible writes.
 
 import { describeOperation, type OperationRecord, tookEffect } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
@@ -13,7 +14,7 @@ import type { Timeline } from './timeline.js';
 import { checkVersionCount } from './version-count.js';
 import type { Violations } from '../violations.js';
 
-/** One write of a run against the store's own history. */
+/** Checks one simulated write against the store's history. */
 export function checkWrittenOnce(
   operation: OperationRecord,
   timeline: Timeline,
@@ -40,7 +41,7 @@ export function checkWrittenOnce(
   }
 }
 
-/** No two acknowledged writes of a run have one revision. */
+/** Checks that no two acknowledged writes of a run share a revision. */
 export class OneRevisionEach {
   private readonly violations: Violations;
   private readonly claimed = new Map<number, OperationRecord>();
@@ -61,7 +62,10 @@ export class OneRevisionEach {
   }
 }
 
-/** The same of a history file with revisions; what has none is taken as unknown. Keys of transactions not. */
+/**
+ * Checks that each write in a history with revisions was applied at most once. A missing revision counts as
+ * unknown. Keys used by transactions are skipped.
+ */
 export function checkExactlyOnce(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
   const space = new RevisionSpace(operations);
@@ -74,7 +78,7 @@ export function checkExactlyOnce(operations: readonly HistoryOperation[]): Findi
   return findings.list;
 }
 
-/** Each revision is that of one write, and of several keys only if that was a delete of them all. */
+/** Each revision belongs to one write. It spans several keys only for a multi-key delete. */
 function checkOneRevisionEach(ofKeys: readonly KeyEvidence[], findings: Findings): void {
   const owners = new Map<number, KnownVersion>();
   for (const operation of ofKeys.flatMap(({ operations }) => operations)) {
@@ -89,7 +93,7 @@ function checkOneRevisionEach(ofKeys: readonly KeyEvidence[], findings: Findings
   }
 }
 
-/** A value that only one operation can have written is under one revision; one that failed is nowhere. */
+/** A value with a single possible writer appears at one revision, or at none if that write failed. */
 function checkValuesOnce({ operations }: KeyEvidence, findings: Findings): void {
   const writers = new Map<string, HistoryOperation | 'many'>();
   for (const operation of operations) {

@@ -1,16 +1,18 @@
-// A delete of several keys joins them. Each key for itself may have an order that explains its answers while
-// no moment suits the delete in all of them: then somebody saw half of it. So the moment is fixed: once it
-// is, the keys are independent again. Tried are the moments at which an operation returns: what can be beside
-// the delete at any other moment can be beside it at the next return, too. Each delete is judged for itself.
+// Supports the linearizability check of multi-key deletes. Each key may be linearizable alone although no
+// single instant fits the delete in all of them, which means that a client saw a partial delete.
+//
+// Fixing the delete's instant makes the keys independent again. Only return times are tried: operations
+// concurrent with any other instant are also concurrent with the next return. Each delete is checked
+// separately.
 
 import type { HistoryOperation } from '../../history/file.js';
 
 type ByKey = ReadonlyMap<string, readonly HistoryOperation[]>;
 
-/** When a delete took effect; one of unknown outcome may never have. */
+/** When a delete took effect. A delete with an unknown outcome may never have. */
 type Moment = number | 'never';
 
-/** One key's operations, with the delete at a fixed moment. */
+/** One key's operations, with the delete fixed at one instant. */
 export interface FixedKey {
   readonly key: string;
   readonly operations: readonly HistoryOperation[];
@@ -20,7 +22,7 @@ export function isJoining({ op, keys, out }: HistoryOperation): boolean {
   return op === 'delete' && (keys?.length ?? 1) > 1 && out.st !== 'fail';
 }
 
-/** For each moment that the delete can have had, its keys with the delete there. */
+/** Yields, for each candidate instant of the delete, its keys with the delete fixed there. */
 export function* fixedKeys(one: HistoryOperation, byKey: ByKey): Generator<FixedKey[]> {
   const { keys = [] } = one;
   for (const moment of momentsOf(one, byKey)) {
@@ -43,7 +45,7 @@ function withMoment(
 ): HistoryOperation[] {
   const others = operations.filter((other) => other !== one);
   if (moment === 'never') return others;
-  // That it happened at all is settled with its moment.
+  // Fixing the instant also decides that the delete happened.
   const out = one.out.st === 'unknown' ? ({ st: 'ok' } as const) : one.out;
   return [...others, { ...one, call: moment, ret: moment, out }];
 }

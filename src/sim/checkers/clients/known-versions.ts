@@ -1,34 +1,34 @@
-// What a history file tells of a store's own history: which versions of each key there were, by revision, and
-// which writes may have made some that nobody named. Evidence, not judgement; only where two operations tell
-// of the same version differently both are kept for whoever judges. Keys of transactions are left out.
+// Collects what a history file reveals about each key: its known versions by revision, and the writes whose
+// revision is unknown. Contradictory responses are recorded for the checkers to report. Keys used by
+// transactions are skipped.
 
 import type { HistoryOperation } from '../../history/file.js';
 
-/** A version, or a deletion, that an answer names. */
+/** A version or deletion reported by a response. */
 export interface KnownVersion {
   readonly revision: number;
   /** null: a deletion. */
   readonly value: string | null;
-  /** As anybody told it; `undefined` when nobody did. */
+  /** The version number; `undefined` if no response reported it. */
   readonly version: number | undefined;
-  /** The answer that told `version`. */
+  /** The operation that reported `version`. */
   readonly numberedBy: HistoryOperation;
-  /** The answer that named it. */
+  /** The operation that reported this revision. */
   readonly source: HistoryOperation;
-  /** `source` wrote it; otherwise it was only found. */
+  /** True if `source` wrote this version, false if it only read it. */
   readonly isOwn: boolean;
 }
 
 export interface KeyEvidence {
   readonly key: string;
   readonly operations: readonly HistoryOperation[];
-  /** By ascending revision, one per revision; of several that tell of it the writer. */
+  /** One per revision, ascending. The writer's report takes precedence over a reader's. */
   readonly versions: readonly KnownVersion[];
-  /** Two that tell differently of the same revision. */
+  /** Pairs of conflicting reports of the same revision. */
   readonly contradictions: readonly (readonly [KnownVersion, KnownVersion])[];
-  /** Writes that happened at a revision which nobody names, or may have happened. */
+  /** Writes with an unknown revision or an unknown outcome. */
   readonly unplaced: readonly HistoryOperation[];
-  /** By the value that they leave, when the first of them was called; null: a deletion. */
+  /** The earliest call time among those writes, by written value (null for a deletion). */
   readonly unplacedSince: ReadonlyMap<string | null, number>;
 }
 
@@ -75,15 +75,15 @@ function evidenceOf(key: string, operations: readonly HistoryOperation[]): KeyEv
 }
 
 /**
- * What two answers tell of one version. The writer tells more than who found it, but rarely the number; of
- * two writers the second is a contradiction anyway.
+ * Merges two reports of one version. The writer is preferred as the source, but often only a reader knows the
+ * version number. A second writer has already been recorded as a contradiction.
  */
 function together(known: KnownVersion, named: KnownVersion): KnownVersion {
   const { version, numberedBy } = known.version === undefined ? named : known;
   return { ...(named.isOwn && !known.isOwn ? named : known), version, numberedBy };
 }
 
-/** The version that an answer names: the one it made, or the one it found. */
+/** The version that the operation wrote or read, if its response reports one. */
 export function namedBy(source: HistoryOperation): KnownVersion | undefined {
   const { op, out } = source;
   const { rev, mod, ver } = out;
@@ -103,27 +103,27 @@ export function namedBy(source: HistoryOperation): KnownVersion | undefined {
   return { revision: mod, value: found, version: ver, numberedBy: source, source, isOwn: false };
 }
 
-/** The value that an answer says was there; null: the key was absent; `undefined`: it does not say. */
+/** The value that the operation read: null if the key was absent, `undefined` if not reported. */
 export function foundBy({ op, out }: HistoryOperation): string | null | undefined {
   if (op === 'delete') return out.st === 'ok' && out.n === 0 ? null : undefined;
   return out.st === 'unknown' || (op !== 'get' && op !== 'cas') ? undefined : out.v;
 }
 
-/** Whether `rev` of an acknowledged write is surely its own. A delete may have found nothing. */
+/** Whether an acknowledged write certainly created revision `rev`. A delete may have found nothing. */
 export function isOwnRevision({ op, v, exp, out }: HistoryOperation): boolean {
   if (out.st !== 'ok') return false;
   if (op === 'delete') return (out.n ?? 0) > 0;
-  // A cas that deletes what is absent changes nothing.
+  // A cas that deletes an absent key changes nothing.
   return op === 'put' || (op === 'cas' && !(v === null && exp === null));
 }
 
-/** Whether it wrote at a revision that it does not name, or may have written. */
+/** Whether an operation without a known revision may have written. */
 function mayHaveWritten({ op, out }: HistoryOperation): boolean {
   if (op === 'get' || out.st === 'fail') return false;
   return !(op === 'delete' && out.n === 0);
 }
 
-/** What a write leaves; null: nothing. */
+/** The value after the write; null for a deletion. */
 export function writtenBy({ op, v }: HistoryOperation): string | null {
   return op === 'delete' ? null : (v ?? null);
 }
@@ -133,7 +133,7 @@ export function newestAt(evidence: KeyEvidence, revision: number): KnownVersion 
   return evidence.versions[countVersions(evidence, revision) - 1];
 }
 
-/** How many known versions there are up to a revision. */
+/** Counts the known versions at or below a revision. */
 export function countVersions({ versions }: KeyEvidence, revision: number): number {
   let low = 0;
   let high = versions.length;

@@ -1,10 +1,10 @@
-// Linearizability as a black box: is there one order of all operations, each somewhere between its call and
-// its return, in which every answer is right? Judged by values alone and key by key (a history is
-// linearizable if and only if it is for each key: M. Herlihy, J. Wing, 1990), against a register with get,
-// put, delete and compare-and-set whose keys are all absent in the beginning. Keys that are deleted together
-// are judged together as well. It uses nothing of how the store works, no revision and no version, and so it
-// can judge any store. Pure and deterministic.
-// Source: research §4.6.
+// A black-box linearizability checker. It looks for an order of all operations, each between its call and its
+// return, that explains every response.
+//
+// The model is a register per key with get, put, delete and compare-and-set, initially absent. Keys are
+// checked separately, because linearizability is compositional (M. Herlihy, J. Wing, 1990); keys deleted
+// together are also checked together. Revisions and versions are ignored, so any store can be checked. Pure
+// and deterministic.
 
 import { KvorumError } from '../../../base/errors.js';
 import { compareTimes, type HistoryOperation } from '../../history/file.js';
@@ -22,18 +22,19 @@ export type LinearizabilityResult =
   | {
       readonly result: 'violation';
       readonly key: string;
-      /** A few operations that have no order either, by call. Nothing that was left out can explain them. */
+      /** A small non-linearizable subset, sorted by call time. No omitted operation can explain it. */
       readonly smallest: readonly HistoryOperation[];
-      /** In words. */
+      /** A human-readable description of the violation. */
       readonly explanation: string;
     }
-  /** The limits were too tight, or a transaction touches the key: neither proven nor disproven. */
+  /** The search reached a limit, or a transaction touches the key. */
   | { readonly result: 'undecided'; readonly key: string; readonly reason: string };
 
 /**
- * Judges a history. The limits hold for all keys together. An operation with `unknown` may have happened at
- * any time after its call, also after its return, or never. A violation of any key comes before an undecided
- * one. Throws INVALID_ARGUMENT for limits below 1 or a `budgetMs` without a clock.
+ * Checks whether a history is linearizable. The limits apply to all keys together. An `unknown` operation may
+ * take effect at any time after its call, even after its return, or never. A violation on any key takes
+ * precedence over an undecided key. Throws INVALID_ARGUMENT for limits below 1, or for `budgetMs` without
+ * `nowMs`.
  */
 export function checkLinearizability(
   operations: readonly HistoryOperation[],
@@ -56,7 +57,7 @@ export function checkLinearizability(
   return { result: 'linearizable' };
 }
 
-/** Whether a delete can have taken all its keys, each of which is linearizable for itself, at one moment. */
+/** Checks that a multi-key delete can have been atomic. Each key is already linearizable alone. */
 function checkJoined(
   joining: HistoryOperation,
   ofKeys: ReadonlyMap<string, readonly HistoryOperation[]>,
@@ -74,7 +75,7 @@ function checkJoined(
     if (budget.exhausted !== undefined) return { result: 'undecided', key, reason: budget.exhausted };
     refuted.push(wrong);
   }
-  // What refutes each of the moments refutes them all together.
+  // The union of the counterexamples for each instant refutes the delete.
   const proofs = refuted.map((one) => checkKey(one.key, one.operations, new SearchBudget(limits), limits));
   const proof = new Set(proofs.flatMap((one) => (one.result === 'violation' ? one.smallest : [])));
   const smallest = [...new Set([...ofKeys.values()].flat())]
@@ -105,7 +106,7 @@ function checkKey(
   const found = searchUnlessObvious(register, budget);
   if (found.kind === 'linearizable') return { result: 'linearizable' };
   if (found.kind === 'undecided') return { result: 'undecided', key, reason: found.reason };
-  // The reduction has limits of its own: the verdict stands, only the proof would stay longer.
+  // Minimization gets its own budget. Running out only leaves the counterexample longer.
   const evidence = smallestViolation(found.register, found.until, new SearchBudget(limits));
   const smallest = evidence.map(({ source }) => source);
   return { result: 'violation', key, smallest, explanation: explainViolation(evidence, register.operations) };
@@ -121,8 +122,8 @@ type Found =
   | { readonly kind: 'undecided'; readonly reason: string };
 
 /**
- * A value that was found and that nobody wrote at all needs no search. Otherwise the search, which would find
- * that out only after it has tried everything before.
+ * Runs the search, unless an operation read a value that was never written. The search would find that case
+ * only after trying every earlier order.
  */
 function searchUnlessObvious(register: Register, budget: SearchBudget): Found {
   const written = new Set(register.operations.map(({ writes }) => writes)).add(absent).add(nothing);
@@ -135,16 +136,16 @@ function searchUnlessObvious(register: Register, budget: SearchBudget): Found {
   return result.kind === 'violation' ? { ...result, register } : result;
 }
 
-/** The answer of a cas that contradicts itself. */
+/** Whether a cas failed although it found the expected value. */
 function isContradiction({ op, exp, out }: HistoryOperation): boolean {
   return op === 'cas' && out.st === 'fail' && out.v !== undefined && out.v === exp;
 }
 
-/** In the order of their first operations. */
+/** Groups operations by key, in order of first use. */
 function byKey(operations: readonly HistoryOperation[]): Map<string, HistoryOperation[]> {
   const keys = new Map<string, HistoryOperation[]>();
   for (const operation of operations) {
-    // What certainly did not happen touches nothing.
+    // A failed transaction touches no key.
     if (operation.op === 'txn' && operation.out.st === 'fail') continue;
     for (const key of operation.keys ?? [operation.k]) {
       const known = keys.get(key);

@@ -1,6 +1,7 @@
-// State that only grows while a process lives (Figure 2): currentTerm, commitIndex, lastApplied; the vote,
-// which changes only with the term; and the order base <= durably applied <= applied <= committed <= last: a
-// log is cut only up to what the store holds durably (§5.1). What was durably applied outlives the process.
+// Checks the state that only grows within a process (Figure 2): `currentTerm`, `commitIndex` and
+// `lastApplied`. The vote changes only with the term, and the durably applied index survives restarts. Also
+// checks base <= durably applied <= applied <= committed <= last: the log is compacted only up to what the
+// store holds durably (§5.1).
 
 import { isRebuilt, type Observation, type RaftChecker } from '../raft/node-view.js';
 import type { Violations } from '../violations.js';

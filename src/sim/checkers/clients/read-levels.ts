@@ -1,12 +1,15 @@
-// What is promised of reads that may be answered from an old state. To each client: no less than it had been
-// told of before it asked, whoever answers and whoever leads. Of a bounded age: everything that anybody had
-// been told of by so long ago. That an answer is right at its revision is for revisions.ts.
+// Checks the guarantees of reads that may be stale. A client never reads a state older than one it has
+// already seen, whichever node responds. A bounded read includes everything that any client had seen
+// `maxStalenessMs` earlier. revisions.ts checks that each response is correct at its revision.
 
 import { describeOperation, mayBeOld, type OperationRecord, tookEffect } from '../../history/history.js';
 import type { Violations } from '../violations.js';
 import { checkRealTimeOrder, type Placed } from './real-time.js';
 
-/** `clockStoodMs`: for so long together clocks of nodes stood still, and could not count. */
+/**
+ * `clockStoodMs` is the total time for which node clocks were frozen; staleness may exceed its bound by that
+ * much.
+ */
 export function checkReadLevels(
   operations: readonly OperationRecord[],
   clockStoodMs: number,
@@ -29,13 +32,13 @@ export function checkReadLevels(
   });
 }
 
-/** How old it may be, by the clock of a node that may be slow; `undefined`: of any age, or not at all. */
+/** The allowed staleness, with a margin for slow clocks; `undefined` unless the read is bounded. */
 function ageMsOf({ call }: OperationRecord, clockStoodMs: number): number | undefined {
   const level = 'consistency' in call ? call.consistency : undefined;
   return level?.kind === 'bounded' ? level.maxStalenessMs * 1.01 + clockStoodMs : undefined;
 }
 
-/** `ageMs` absent: it is not judged. */
+/** Without `ageMs` the operation serves only as evidence and is not checked. */
 function placedOf(operation: OperationRecord, ageMs: number | undefined): Placed<OperationRecord> {
   const { calledUs, returnedUs = Infinity, result } = operation;
   return {

@@ -1,21 +1,21 @@
-// Revisions respect real time: what returned before another was called has a revision no higher, and lower
-// than that of a write. With it, an order by revision in which every answer is right is a linearization of
-// the whole store, transactions and all.
+// Checks that revisions respect real time. If A returned before B was called, A's revision is at most B's,
+// and lower if B is a write. Given that, ordering correct responses by revision linearizes the whole store,
+// including transactions.
 
-/** An operation with an answer that names a revision. */
+/** An operation whose response has a revision. */
 export interface Placed<T> {
   readonly operation: T;
-  /** In any unit, the same for all. */
+  /** Any time unit, as long as all operations use the same one. */
   readonly called: number;
   readonly returned: number;
   readonly revision: number;
-  /** It made the revision. */
+  /** The operation created the revision. */
   readonly isWrite: boolean;
-  /** False: it is evidence of what was there, and may itself be behind. */
+  /** If false, the operation serves only as evidence and may itself be stale. */
   readonly isJudged?: boolean;
 }
 
-/** Calls `found` with each operation that is behind one which had returned before it was called. */
+/** Calls `found` for each operation that is stale relative to one that returned before it was called. */
 export function checkRealTimeOrder<T>(
   placed: readonly Placed<T>[],
   found: (behind: T, returnedBefore: T) => void,

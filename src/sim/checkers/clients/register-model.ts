@@ -1,36 +1,37 @@
-// One key's history as operations on a register: what each needed the value to be, and what it made of it.
-// Values are numbers here; the register begins absent. Before the search the operations of unknown outcome
-// are pruned, so that hundreds of them cost next to nothing: what nobody can have noticed is dropped, what
-// somebody did notice happened, and only what stays ambiguous is left open. Pure.
+// Models one key's history as operations on a register that starts absent. Each operation requires a value,
+// writes one, or both; values are mapped to numbers.
+//
+// Operations with an unknown outcome are pruned before the search, which makes hundreds of them cheap:
+// unobserved ones are dropped, observed ones become definite, and only ambiguous ones stay optional. Pure.
 
 import type { HistoryOperation } from '../../history/file.js';
 
 /** Value number of an absent key. */
 export const absent = 0;
-/** In place of a value number: needs nothing, or writes nothing. */
+/** Used instead of a value number when an operation reads nothing or writes nothing. */
 export const nothing = -1;
 
 export interface RegisterOperation {
   readonly source: HistoryOperation;
-  /** The value it found, or `nothing`. */
+  /** The value it read, or `nothing`. */
   readonly needs: number;
-  /** The value it left, or `nothing`. */
+  /** The value it wrote, or `nothing`. */
   readonly writes: number;
   readonly call: number;
   /** Infinity for one that may take effect at any time. */
   readonly ret: number;
-  /** It may as well never have happened. */
+  /** The outcome is unknown, so it may never have happened. */
   readonly isOptional: boolean;
 }
 
 export interface Register {
-  /** By call. */
+  /** Sorted by call time. */
   readonly operations: readonly RegisterOperation[];
-  /** Numbers in use are below this. */
+  /** All value numbers are below this. */
   readonly valueCount: number;
 }
 
-/** Optional operations that do the same: which of them happens makes no difference, only how many. */
+/** Interchangeable optional operations: only the number that took effect matters. */
 export interface OptionalClass {
   readonly needs: number;
   readonly writes: number;
@@ -39,17 +40,16 @@ export interface OptionalClass {
 }
 
 export interface PrunedRegister {
-  /** All happened. By call. */
+  /** The operations that certainly happened, sorted by call time. */
   readonly definite: readonly RegisterOperation[];
   readonly optional: readonly OptionalClass[];
-  /** Numbers in use are at most this one, which stands for every value that nobody looks at. */
+  /** The highest value number. It stands for every value that is never read. */
   readonly blank: number;
 }
 
 /**
- * The register of one key. Left out is what says nothing about the values: operations that certainly did not
- * happen, and reads without an answer. A cas that was judged and found something else is a read, and so is a
- * delete that found nothing.
+ * Builds the register of one key, omitting failed operations and reads without a response. A cas whose
+ * comparison failed counts as a read, and so does a delete that found nothing.
  */
 export function registerOf(operations: readonly HistoryOperation[]): Register {
   const numbers = new Map<string | null, number>([[null, absent]]);
@@ -76,7 +76,7 @@ export function registerOf(operations: readonly HistoryOperation[]): Register {
       const writes = isRead ? nothing : op === 'put' ? numberOf(v) : absent;
       found.push({ ...base, needs: isRead ? absent : nothing, writes });
     } else if (op === 'cas') {
-      // One that leaves what it finds is a read, and nothing at all if it may not have happened.
+      // A cas that writes the expected value is a read, and is irrelevant if its outcome is unknown.
       const isRead = v === exp;
       if (isRead && isOptional) continue;
       found.push({ ...base, needs: numberOf(exp), writes: isRead ? nothing : numberOf(v) });
@@ -86,14 +86,14 @@ export function registerOf(operations: readonly HistoryOperation[]): Register {
   return { operations: found, valueCount: numbers.size };
 }
 
-/** Who looks at and who brings about each value. */
+/** Counts the readers and writers of each value. */
 class ValueCounts {
-  /** Operations that did find the value, and when the first of them returned. */
+  /** The number of definite reads of the value, and their earliest return time. */
   readonly seen: Int32Array;
   readonly seenBefore: Float64Array;
-  /** Those and the optional ones that would have to find it. */
+  /** The number of definite and optional operations that require the value. */
   readonly wanted: Int32Array;
-  /** The beginning is one for `absent`. */
+  /** The initial state counts as a writer of `absent`. */
   readonly writers: Int32Array;
 
   constructor(operations: Iterable<RegisterOperation>, valueCount: number) {
@@ -116,12 +116,12 @@ class ValueCounts {
 }
 
 /**
- * Decides about optional operations what can be decided without a search, until nothing changes:
- * - A value that nobody finds or would have to find cannot help anybody: in an order that explains all
- *   answers, nothing between such a write and the next one needs a value, so the write can be left out of it.
- * - A value that was found and that only one operation writes shows that this one happened, and at the latest
- *   when the first that found it returned.
- * Definite writes that nobody looks at stay, with one value number for all of them.
+ * Resolves optional operations without a search, repeating until nothing changes:
+ * - A write whose value no operation requires is dropped. In a valid order nothing reads between it and the
+ *   next write, so the order stays valid without it.
+ * - The only writer of a value that was read did happen, no later than the first such read returned.
+ *
+ * Definite writes that are never read stay, and share one value number.
  */
 export function prune({ operations, valueCount }: Register): PrunedRegister {
   let definite = operations.filter(({ isOptional }) => !isOptional);

@@ -1,17 +1,16 @@
-// The revisions of a whole store, as far as the answers of a history file tell of them: which are taken by a
-// version or a deletion, so that a write that nobody places cannot have them, and how far the store had come
-// at a moment.
+// Indexes the store-wide revisions reported in a history file: which are taken, and so unavailable to a write
+// with an unknown revision, and how far the store had advanced at a given time.
 
 import type { HistoryOperation } from '../../history/file.js';
 import { isOwnRevision, namedBy } from './known-versions.js';
 
 export class RevisionSpace {
-  /** Ascending, each once. */
+  /** Ascending, without duplicates. */
   private readonly taken: readonly number[];
-  /** By ascending return; `highest`: the highest revision told up to the same place. */
+  /** Ascending return times. `highest[i]` is the highest revision reported up to `returns[i]`. */
   private readonly returns: readonly number[];
   private readonly highest: readonly number[];
-  /** By ascending call; `lowest`: the lowest revision that the store can have had, from that place on. */
+  /** Ascending call times. `lowest[i]` is the lowest store revision seen by calls from `calls[i]` on. */
   private readonly calls: readonly number[];
   private readonly lowest: readonly number[];
 
@@ -26,10 +25,10 @@ export class RevisionSpace {
         if (named !== undefined) taken.add(named.revision);
       }
       if (ret === null || out.st === 'unknown') continue;
-      // What is absent has no revision.
+      // An absent key has no modRevision.
       const found = out.v === null ? 0 : (out.mod ?? 0);
       answers.push({ ret, revision: Math.max(out.rev ?? 0, found) });
-      // Before a write there was one revision less.
+      // Just before a write, the store was one revision lower.
       const before = isOwnRevision(operation) ? 1 : 0;
       if (out.rev !== undefined) asked.push({ call: operation.call, revision: out.rev - before });
     }
@@ -44,24 +43,24 @@ export class RevisionSpace {
     this.calls = asked.map(({ call }) => call).reverse();
   }
 
-  /** How many revisions between the two, both exclusive, nobody names. */
+  /** Counts the revisions strictly between `from` and `to` that no response reports. */
   freeBetween(from: number, to: number): number {
     if (to - from < 2) return 0;
     return to - from - 1 - (countBelow(this.taken, to) - countBelow(this.taken, from + 1));
   }
 
-  /** The highest revision that anybody had been told of before a time; 0: none. */
+  /** The highest revision returned to any client before `time`; 0 if none. */
   reachedBefore(time: number): number {
     return this.highest[countBelow(this.returns, time) - 1] ?? 0;
   }
 
-  /** The revision that the store cannot have passed at a time, by what was told to those who asked later. */
+  /** An upper bound on the store's revision at `time`, derived from later calls. */
   notPassedAt(time: number): number {
     return this.lowest[countBelow(this.calls, time + 1)] ?? Infinity;
   }
 }
 
-/** How many of the numbers, which ascend, are below the limit. */
+/** Counts the numbers below `limit` in an ascending list. */
 function countBelow(ascending: readonly number[], limit: number): number {
   let low = 0;
   let high = ascending.length;

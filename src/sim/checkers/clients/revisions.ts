@@ -1,8 +1,8 @@
-// Answers against revisions: revisions are counted without gaps, every answer fits the state at the revision
-// that it names, conditions were judged on the state just before, and revisions respect real time. In a run
-// of the simulator the state at each revision is known. In a history file it is known as far as answers name
-// it: between two known versions there may be one of a write that nobody places, and then the doubt is for
-// the store.
+// Checks responses against revisions: revisions have no gaps and respect real time, each response matches the
+// state at its revision, and conditions were evaluated on the state just before the write.
+//
+// A simulation knows the state at every revision. A history file reveals only part of it: a write with an
+// unknown revision may lie between two known versions, and the store gets the benefit of the doubt.
 
 import {
   describeOperation,
@@ -28,7 +28,10 @@ import { RevisionSpace } from './revision-space.js';
 import type { Timeline, VersionFact } from './timeline.js';
 import type { Violations } from '../violations.js';
 
-/** "Revision strictly +1 per mutating entry"; creation and version numbers follow from the writes before. */
+/**
+ * Checks that each mutating entry adds exactly 1 to the revision, and that `createRevision` and `version`
+ * follow from earlier writes.
+ */
 export function checkRevisionSequence(timeline: Timeline, violations: Violations): void {
   let previous = 0;
   for (const fact of timeline.facts) {
@@ -49,7 +52,7 @@ export function checkRevisionSequence(timeline: Timeline, violations: Violations
   }
 }
 
-/** What an operation was told of the state: a read of the records, a write of its condition. */
+/** Checks the records returned by a read, or the result of a write's condition. */
 export function checkAnswers(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (result?.kind === 'read') {
@@ -63,7 +66,7 @@ export function checkAnswers(operation: OperationRecord, timeline: Timeline, vio
   }
 }
 
-/** What the steps of a transaction read: before its revision, and with its own writes. */
+/** Checks that a transaction's steps read the state before its revision, plus its own writes. */
 function checkFoundByTransaction(
   operation: OperationRecord,
   timeline: Timeline,
@@ -72,7 +75,7 @@ function checkFoundByTransaction(
   const { call, result, client } = operation;
   if (call.kind !== 'put' || call.twin === undefined || result?.kind !== 'written') return;
   const { code, revision, found } = result;
-  // Nothing is said of the steps where history was compacted before the answer was made.
+  // The response has no step results if history was compacted before it was built.
   if (found === undefined) return;
   const expected =
     code === 'OK'
@@ -101,8 +104,8 @@ function checkCondition(operation: OperationRecord, timeline: Timeline, violatio
     }
     return;
   }
-  // A write that took place was judged on the state just before its own revision; one that did not, at the
-  // revision it names. A delete of nothing leaves no revision of its own either.
+  // A successful write was evaluated just before its own revision. A rejected write, or a delete that found
+  // nothing, creates no revision and was evaluated at the one it reports.
   const judgedAt = tookEffect(operation) ? result.revision - 1 : result.revision;
   const actual = timeline.at(call.key, judgedAt)?.revision ?? 0;
   if ((actual === call.condition) !== (result.code === 'OK')) {
@@ -136,7 +139,7 @@ function isSameRecord(fact: VersionFact, seen: RecordSeen | undefined): boolean 
   );
 }
 
-/** Of a whole run; see real-time.ts. */
+/** Checks the real-time order of a whole run; see real-time.ts. */
 export function checkRevisionsInTime(operations: readonly OperationRecord[], violations: Violations): void {
   const placed: Placed<OperationRecord>[] = [];
   for (const operation of operations) {
@@ -155,8 +158,8 @@ export function checkRevisionsInTime(operations: readonly OperationRecord[], vio
 }
 
 /**
- * A history file whose answers name revisions, replayed in their order. Answers without any are not judged,
- * and keys of transactions are left out. Complete only together with `checkExactlyOnce`.
+ * Checks a history by replaying it in revision order. Responses without a revision and keys used by
+ * transactions are skipped. For a complete check, also call `checkExactlyOnce`.
  */
 export function checkByRevisions(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
@@ -179,7 +182,7 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
   return findings.list;
 }
 
-/** Revisions and versions begin with 1, and only what is absent has version 0. */
+/** Revisions and versions start at 1. Only an absent key has version 0. */
 function checkNumbers(operation: HistoryOperation, findings: Findings): void {
   const { rev, mod, ver } = operation.out;
   const isWrite = isOwnRevision(operation);
@@ -193,13 +196,13 @@ function checkNumbers(operation: HistoryOperation, findings: Findings): void {
   if (isWrong) findings.add('revisionSequence', reason, operation);
 }
 
-/** What an operation found, against the newest known version at the revision it was looked for. */
+/** Compares what an operation read with the newest known version at its revision. */
 function checkFound(operation: HistoryOperation, evidence: KeyEvidence, findings: Findings): void {
   const { op, exp, out } = operation;
   const isSwap = op === 'cas' && out.st === 'ok';
   const found = isSwap ? exp : foundBy(operation);
   if (found === undefined || out.rev === undefined) return;
-  // What a write replaced was there just before its own revision.
+  // The replaced value was current just before the write's revision.
   const at = isSwap && isOwnRevision(operation) ? out.rev - 1 : out.rev;
   const newest = newestAt(evidence, at);
   const id = isSwap ? 'conditionJudged' : 'readValue';
@@ -217,8 +220,8 @@ function checkFound(operation: HistoryOperation, evidence: KeyEvidence, findings
 }
 
 /**
- * An answer that the key is absent, without a revision: it must have been absent at one of those that the
- * store can have had between call and return.
+ * If a response reports an absent key without a revision, the key must have been absent at some revision that
+ * the store could have had between call and return.
  */
 function checkAbsentInTime(
   operation: HistoryOperation,
@@ -237,13 +240,13 @@ function checkAbsentInTime(
   findings.add('realTimeOrder', reason, operation);
 }
 
-/** A version that was only found must be of a write that nobody places. */
+/** A version that was only read must come from a write with an unknown revision. */
 function checkOwnersOfVersions(evidence: KeyEvidence, findings: Findings): void {
   for (const { value, isOwn, source, revision } of evidence.versions) {
     if (isOwn || isWrittenByUnplaced(value, source, evidence)) continue;
     const written = evidence.versions.find((other) => other.isOwn && other.value === value);
     const reason = `nobody wrote that at revision ${revision}`;
-    // The same value under another revision is for exactly-once.ts.
+    // exactly-once.ts reports the same value at another revision.
     if (written === undefined) findings.add('readValue', reason, source);
   }
 }
@@ -256,9 +259,7 @@ function isWrittenByUnplaced(
   return (unplacedSince.get(value) ?? Infinity) <= (finder.ret ?? 0);
 }
 
-/**
- * Within a key the versions that answers name respect real time, also those of reads that name nothing else.
- */
+/** Checks that one key's versions respect real time, including reads that report only a modRevision. */
 function checkKeyInTime({ operations }: KeyEvidence, findings: Findings): void {
   const placed: Placed<HistoryOperation>[] = [];
   for (const operation of operations) {
@@ -277,7 +278,7 @@ function checkKeyInTime({ operations }: KeyEvidence, findings: Findings): void {
   });
 }
 
-/** The revisions at which the whole store was looked at or changed. */
+/** Checks that store-wide revisions respect real time. */
 function checkStoreInTime(evidence: readonly KeyEvidence[], findings: Findings): void {
   const placed: Placed<HistoryOperation>[] = [];
   for (const operation of evidence.flatMap(({ operations }) => operations)) {

@@ -1,7 +1,7 @@
-// A run of the simulator seen by the black box: the same calls and answers as a history file would have them,
-// with values and times alone. It shares nothing with the replay by revisions, so that a mistake in one of
-// the two does not hide behind the other. What has no place in such a history is left out, which can only
-// make the judge milder: what a range says of several keys at one moment becomes one read per key.
+// Converts a simulated run to a history of values and times, and runs the black-box linearizability checker
+// on it. This shares no logic with the replay by revision, so a bug in one cannot hide a bug in the other.
+// Omitting what the format cannot express only weakens the check: for example, a range read becomes one read
+// per key.
 
 import { assertNever } from '../../../base/assert.js';
 import { mayBeOld, type OperationCall, type OperationRecord } from '../../history/history.js';
@@ -10,11 +10,11 @@ import { checkLinearizability } from './linearizability.js';
 import type { VersionFact } from './timeline.js';
 import type { Violations } from '../violations.js';
 
-/** Runs are small; one that needs more is a fault of the checker, and worth a look. */
+/** Runs are small, so exceeding this suggests a bug in the checker. */
 const stepsMax = 50_000_000;
 const nsPerUs = 1_000;
 
-/** `facts`: the store's history, for what value a condition on a revision means. */
+/** `facts` is the store's history, used to translate revision conditions into expected values. */
 export function checkSecondOpinion(
   operations: readonly OperationRecord[],
   facts: readonly VersionFact[],
@@ -26,7 +26,7 @@ export function checkSecondOpinion(
   violations.add('linearizability', 'history', `key ${found.key}: ${reason}`);
 }
 
-/** One operation per key that an operation of the run tells of. Clients may overlap themselves. */
+/** Produces one operation per key touched. A client's operations may overlap. */
 function asHistory(
   operations: readonly OperationRecord[],
   facts: readonly VersionFact[],
@@ -46,7 +46,7 @@ function asHistory(
       case 'range':
         return rangeOf(operation, call, keys);
       case 'transaction':
-        // Its keys are written by nothing else, and judged by checkers of their own.
+        // Its keys are written only by transactions, which have their own checkers.
         return [];
       default:
         return assertNever(call);
@@ -64,7 +64,7 @@ function writeOf(
 ): HistoryOperation[] {
   const { result } = operation;
   const isRefused = result?.kind === 'failed' ? result.outcome === 'none' : false;
-  // A conflict does not say what was found instead.
+  // A conflict does not report the value that was found.
   if (isRefused || (result?.kind === 'written' && result.code === 'CONFLICT')) return [];
   const times = timesOf(operation, call.key);
   const out = { st: result?.kind === 'written' ? 'ok' : 'unknown' } as const;
@@ -75,11 +75,11 @@ function writeOf(
     return [{ ...times, op: 'delete', out: { ...out, ...deleted } }];
   }
   const exp = call.condition === 0 ? null : values.get(`${call.condition} ${call.key}`);
-  // Nothing was ever at that revision: it cannot have been written, and if it was, the replay says so.
+  // No version has that revision, so the write cannot have succeeded. If it did, the replay reports it.
   return exp === undefined ? [] : [{ ...times, op: 'cas', exp, v, out }];
 }
 
-/** A register of its own: written whenever its key is, and by nothing else. */
+/** The twin key is a separate register, written only together with its key. */
 function writeOfTwin(
   operation: OperationRecord,
   call: Extract<OperationCall, { kind: 'put' }>,
@@ -89,7 +89,7 @@ function writeOfTwin(
   return writeOf(operation, { kind: 'put', key: twin, value, condition: undefined }, new Map());
 }
 
-/** Keys without a record among those that were asked for were absent. */
+/** A requested key without a record was absent. */
 function readsOf(operation: OperationRecord, keys: readonly string[]): HistoryOperation[] {
   const { result } = operation;
   if (result?.kind !== 'read') return [];
@@ -109,7 +109,7 @@ function rangeOf(
   const { result } = operation;
   if (result?.kind !== 'read') return [];
   const found = result.records.map(({ key }) => key);
-  // A page that is full says nothing of what comes after it.
+  // A full page reveals nothing about the keys after it.
   const end = found.length < call.limit ? undefined : found.at(-1);
   const asked = [...new Set([...known, ...found])].filter(
     (key) => key >= call.start && (end === undefined || key <= end),

@@ -1,10 +1,10 @@
-// What somebody achieves who uses the session of another one: nothing. He is told that it is not his, or that
-// it cannot be used now, which says nothing of it. That he has changed nothing by it, its owner would notice.
+// Checks that session hijacking fails. A user who sends commands in another user's session must get DENIED,
+// or an error that reveals nothing about the session. Any change of state would show in the owner's results.
 
 import type { ServerFrame } from '../../../wire/clients/answers.js';
 import type { Violations } from '../violations.js';
 
-/** Of the node and its cluster; and a session that is not known is nobody's. */
+/** Errors about the node or cluster, and the error for an unknown session. */
 const harmless: readonly string[] = [
   'NOT_LEADER',
   'UNAVAILABLE',
@@ -13,7 +13,7 @@ const harmless: readonly string[] = [
   'SESSION_EXPIRED',
 ];
 
-/** Whether he was denied it. */
+/** Checks a response to the hijacker. Returns whether it was DENIED. */
 export function checkThief(client: string, answer: ServerFrame, violations: Violations): boolean {
   const code = answer.kind === 'error' ? answer.code : answer.kind;
   if (code === 'DENIED') return true;

@@ -1,7 +1,7 @@
-// The history of a store as facts, and the state that it had at each revision. Facts come from the records
-// below the state machine, not from the code that answers clients.
+// Indexes a store's history so that checkers can query the state at any revision. The data comes from raw
+// store records, not from the code that serves clients.
 
-/** One version of one key, or its deletion, as the store's history has it. */
+/** One version of one key, or its deletion, in the store's history. */
 export interface VersionFact {
   readonly revision: number;
   readonly key: string;
@@ -44,7 +44,7 @@ export class Timeline {
     return newest?.deleted === false ? newest : undefined;
   }
 
-  /** All that exists from `start` on at a revision, ascending, at most `limit`. */
+  /** Up to `limit` keys from `start` on that exist at the revision, ascending. */
   range(start: string, limit: number, revision: number): VersionFact[] {
     const found: VersionFact[] = [];
     for (const key of this.keys) {

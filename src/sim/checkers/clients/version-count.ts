@@ -1,13 +1,13 @@
-// Versions of a key are counted: each put makes one more, and after a deletion the count begins anew. So the
-// numbers that answers tell say how many writes there were, also of those whose values nobody ever saw. From
-// one number to the next the known writes are counted; what is missing or too much must be the work of writes
-// that nobody places. Each of them explains one difference, and only where a revision is free for it.
+// Uses version numbers to count writes, including those whose values were never read. Each put increments a
+// key's version, and a deletion resets it. Any difference between two reported versions and the known writes
+// between them must be explained by writes with an unknown revision. Each such write explains one difference,
+// and needs a free revision.
 
 import type { Findings } from '../findings.js';
 import { type KeyEvidence, type KnownVersion, writtenBy } from './known-versions.js';
 import type { RevisionSpace } from './revision-space.js';
 
-/** Finds what was applied twice or lost though no value tells. */
+/** Finds duplicated or lost writes that values alone do not reveal. */
 export function checkVersionCount(
   { versions, unplaced }: KeyEvidence,
   space: RevisionSpace,
@@ -15,7 +15,7 @@ export function checkVersionCount(
 ): void {
   let spareDeletions = unplaced.filter((write) => writtenBy(write) === null).length;
   let sparePuts = unplaced.length - spareDeletions;
-  /** The last version with a number, or deletion; none: the key has not been there yet. */
+  /** The last numbered version or deletion; `undefined` before the key first exists. */
   let last: KnownVersion | undefined;
   let puts: KnownVersion[] = [];
   for (const known of versions) {

@@ -1,8 +1,6 @@
-// Linearizability by witness replay: every answer names the revision at which it was given, and the store's
-// own history says what the state was at each revision. So each answer is compared with the state at its
-// revision, each value must be in history exactly as often as was promised, and revisions must respect real
-// time: what returned before another was called comes before it. Sound and near linear, for histories of any
-// size.
+// Checks linearizability by replay, with revisions as the witness order. Each response must match the store's
+// state at its revision, each value must appear in history as often as its outcome allows, and revisions must
+// respect real time. The check is sound and runs in near-linear time.
 
 import type { OperationRecord } from '../../history/history.js';
 import { checkAcknowledged } from '../raft/durability.js';

@@ -1,9 +1,12 @@
-// The log that is committed, once for the whole world, and who may disagree with it: nobody. Leader
-// Completeness: "if a log entry is committed in a given term, then that entry will be present in the logs
-// of the leaders for all higher-numbered terms." State Machine Safety: "if a server has applied a log entry
-// at a given index to its state machine, no other server will ever apply a different log entry for the same
-// index." (Figure 3.2) Commit rule: "only log entries from the leader's current term are committed by
-// counting replicas" (§5.4.2), and a replica counts only once it is durable.
+// Keeps one global record of the committed log and checks every node against it.
+//
+// Leader Completeness: "if a log entry is committed in a given term, then that entry will be present in the
+// logs of the leaders for all higher-numbered terms." State Machine Safety: "if a server has applied a log
+// entry at a given index to its state machine, no other server will ever apply a different log entry for the
+// same index." (Figure 3.2)
+//
+// Commit rule: "only log entries from the leader's current term are committed by counting replicas" (§5.4.2),
+// and a replica counts only once it is durable.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Configuration, LogIndex, Term } from '../../../raft/types.js';
@@ -21,29 +24,29 @@ interface Committed {
 interface Steps {
   commitIndex: LogIndex;
   configuration: Configuration;
-  /** Of a leader: how far it has committed, by the majorities of which configuration. */
+  /** Each advance of a leader's commit index, with the configuration in effect at that step. */
   readonly decisions: { readonly index: LogIndex; readonly configuration: Configuration }[];
 }
 
 export class CommittedChecker implements RaftChecker {
   private readonly violations: Violations;
   private readonly acknowledgedBy: (nodeId: NodeId) => LogIndex;
-  /** How each member was seen last; of one that is down it tells what its disk holds. */
+  /** Each member's last observation. For a member that is down, it shows what its disk holds. */
   private readonly lastSeen = new Map<NodeId, Observation>();
   /** Position 0 stands for "before the first entry". */
   private readonly committed: Committed[] = [{ logHash: 0, term: 0, committedInTerm: 0 }];
-  /** State hash after each applied entry, of the node that applied it first. */
+  /** The state hash after each entry, from the first node that applied it. */
   private readonly stateHashes = new Map<LogIndex, string>();
-  /** Of members that were rebuilt and have not caught up: what was committed when they were. */
+  /** For each rebuilt member that is still catching up, the commit index at the time of the rebuild. */
   private readonly owed = new Map<NodeId, LogIndex>();
-  /** Whose state is another one, by a fault of the plan, until it is supplied anew. */
+  /** Nodes whose state was altered by an injected fault and has not been rebuilt yet. */
   private readonly otherStates = new Set<NodeId>();
-  /** What the steps of each node have committed since it was looked at. */
+  /** What each node's Raft steps have committed since its last observation. */
   private readonly steps = new Map<NodeId, Steps>();
-  /** Up to where the running state machine of each node was compared. */
+  /** The last index at which each node's current state machine was compared. */
   private readonly checkedThrough = new Map<NodeId, LogIndex>();
 
-  /** `acknowledgedBy`: the last index that a member acknowledged and did not replace since. */
+  /** `acknowledgedBy` returns the last index that a member acknowledged and has not replaced since. */
   constructor(violations: Violations, acknowledgedBy: (nodeId: NodeId) => LogIndex) {
     this.violations = violations;
     this.acknowledgedBy = acknowledgedBy;
@@ -55,28 +58,28 @@ export class CommittedChecker implements RaftChecker {
   }
 
   /**
-   * The log of the cluster begins after this entry, which was another cluster's. Of those before it nobody
-   * has any but the first, with which each log begins.
+   * Starts a restored cluster's log after this entry of the original cluster. No node has the earlier
+   * entries, except entry 1, which starts every log.
    */
   beginAfter(index: LogIndex, term: Term): void {
     this.committed[index] = { logHash: 0, term, committedInTerm: term };
   }
 
-  /** Whether members rightly say that their states differ; for good, since they may say it late. */
+  /** Whether reports of differing state hashes are expected. Never reset, because they may arrive late. */
   isStateOther = false;
 
-  /** The state of the node is not what its entries make of it. */
+  /** Records that an injected fault altered the node's state. */
   changeState(nodeId: NodeId): void {
     this.otherStates.add(nodeId);
     this.isStateOther = true;
   }
 
-  /** A member of the node was made, and is as it began. */
+  /** Records the initial state of a new replica. */
   replicaStarted(nodeId: NodeId, { commitIndex, configuration }: RaftView): void {
     this.steps.set(nodeId, { commitIndex, configuration, decisions: [] });
   }
 
-  /** The node's core took a step, and is now as `raft` says. */
+  /** Records the state after a Raft step. */
   stepped(nodeId: NodeId, { role, commitIndex, configuration }: RaftView): void {
     const before = this.steps.get(nodeId);
     if (before === undefined) return;
@@ -86,7 +89,7 @@ export class CommittedChecker implements RaftChecker {
     before.configuration = configuration;
   }
 
-  /** The disk of the node is that of an earlier time, which it cannot know. */
+  /** Records that the node's disk was rolled back without its knowledge. */
   forget(nodeId: NodeId): void {
     this.owed.delete(nodeId);
   }
@@ -114,8 +117,8 @@ export class CommittedChecker implements RaftChecker {
   }
 
   /**
-   * A member that lost its disk may have helped to commit all that was committed by then: it votes again only
-   * when its disk has all of that.
+   * A member that lost its disk may have helped to commit any entry committed by then, so it may vote again
+   * only when all of those entries are durable on its disk.
    */
   private checkCaughtUp({ nodeId, durableIndex }: Observation): void {
     const owed = this.owed.get(nodeId);
@@ -152,11 +155,11 @@ export class CommittedChecker implements RaftChecker {
   /** Whether the leader's entry at the index is on the disk of that member. */
   private holdsDurably(nodeId: NodeId, leader: Observation, index: LogIndex): boolean {
     const seen = this.lastSeen.get(nodeId);
-    // A member that crashed right after it acknowledged was not seen any more; its word is judged at its
-    // restart.
+    // A member that crashed right after acknowledging was not observed again. The acknowledgement is verified
+    // when it restarts.
     const durableIndex = Math.max(seen?.durableIndex ?? 0, this.acknowledgedBy(nodeId));
     if (seen === undefined || durableIndex < index) return false;
-    // Cut off before it was seen: it was committed, and `checkCommitted` compares that with the leader's.
+    // The entry was compacted before it was observed, so it was committed; `checkCommitted` compares it.
     if (index < seen.log.baseIndex) return true;
     return seen.log.hashAt(index) === leader.log.hashAt(index);
   }
@@ -178,10 +181,9 @@ export class CommittedChecker implements RaftChecker {
 
   private checkCompleteness(now: Observation): void {
     let index = this.lastIndex;
-    // What was committed in this or a higher term this leader need not have: it may be late to learn of its
-    // election.
+    // A leader may learn of its election late, so it need not have entries committed in its term or later.
     while (index > 0 && (this.committed[index]?.committedInTerm ?? 0) >= now.currentTerm) index--;
-    // What its log begins after was compared when it began.
+    // The log's base entry was already compared when the replica started.
     if (index < now.log.baseIndex) return;
     if (now.log.hashAt(index) === this.committed[index]?.logHash) return;
     const message = `the new leader of term ${now.currentTerm} lacks committed entries up to ${index}`;

@@ -1,7 +1,6 @@
-// Durability: a write that was acknowledged is there, then and at the end. In a run of the simulator it must
-// be in the store's own history under the revision that the client was told. With a history file goes a last
-// look at the store, after everything is over: what was acknowledged is what is found, or was written over by
-// something that can have come later.
+// Checks that acknowledged writes are never lost. In a simulation, each must be in the store's history at the
+// revision returned to the client. For a history file, a final read of the store must show each acknowledged
+// write, or a write that could have followed it.
 
 import { describeOperation, type OperationRecord } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
@@ -10,7 +9,7 @@ import { evidenceByKey, isOwnRevision, type KeyEvidence, writtenBy } from '../cl
 import type { Timeline } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
 
-/** One acknowledged write of a run against the store's own history. */
+/** Checks one acknowledged write against the store's history. */
 export function checkAcknowledged(
   operation: OperationRecord,
   timeline: Timeline,
@@ -29,20 +28,20 @@ export function checkAcknowledged(
   violations.add('acknowledgedWriteLost', client, `${describeOperation(operation)}; not in history`);
 }
 
-/** A key as it was found when everything was over. */
+/** The state of a key after all operations have ended. */
 export interface FinalState {
-  /** null: absent. */
+  /** null if the key is absent. */
   readonly value: string | null;
-  /** Of the version found; 0 when absent or not known. */
+  /** The key's version; 0 if absent or unknown. */
   readonly version: number;
-  /** The version's own revision (modRevision); 0 when absent or not known. */
+  /** The key's modRevision; 0 if absent or unknown. */
   readonly rev: number;
 }
 
 /**
- * Whether every acknowledged write is in `final`, read after all operations had ended; a key that is not in
- * it was absent. Of writes without a revision only time tells which can have come later. Keys of transactions
- * are left out.
+ * Checks that every acknowledged write is in `final` or could have been overwritten. Read `final` after all
+ * operations have ended; a missing key counts as absent. Writes without a revision are ordered by time alone.
+ * Keys used by transactions are skipped.
  */
 export function checkDurability(
   operations: readonly HistoryOperation[],
@@ -67,17 +66,19 @@ function checkFinal({ operations }: KeyEvidence, final: FinalState, findings: Fi
 }
 
 /**
- * What found nothing to delete is no write: it lost nothing, and the absence that it found is not its doing.
- * A cas that deletes what is absent says the same of itself.
+ * A delete or cas that found nothing to delete is not a write: it cannot be lost, and it does not explain the
+ * key's absence.
  */
 function mayHaveChanged({ op, v, exp, out }: HistoryOperation): boolean {
   if (op === 'get' || out.st === 'fail') return false;
   if (op === 'cas') return !(v === null && exp === null);
-  // One of unknown outcome may have deleted something, whatever else stands there.
+  // A delete with an unknown outcome may have deleted something, whatever `n` says.
   return !(op === 'delete' && out.st === 'ok' && out.n === 0);
 }
 
-/** Why the write is not in the final state; `undefined` when it is, or can have been written over. */
+/**
+ * Describes how the write was lost; `undefined` if it is in the final state or could have been overwritten.
+ */
 function lossOf(
   write: HistoryOperation,
   finalWrites: readonly HistoryOperation[],

@@ -1,7 +1,7 @@
-// What a core takes for durable in its log is what its disk was given and has completed: the units that came
-// back, one after the other, leave a log on the disk, and up to the durable index that log must be the core's
-// own. Else "the completion of an old append" makes entries durable that replaced it meanwhile and are still
-// on their way (the ABA race; etcd-io/raft async_storage_writes_append_aba_race).
+// Checks Raft's durable index against the disk. The completed WAL writes are replayed in order, and the
+// result must match Raft's log up to the durable index. Otherwise the completion of an old append could mark
+// as durable the entries that replaced it and are still in flight (the ABA race; etcd-io/raft
+// async_storage_writes_append_aba_race).
 
 import { defined } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/env.js';
@@ -18,10 +18,10 @@ interface Unit {
 
 interface DiskLog {
   readonly raft: RaftView;
-  /** What the log began after when the member was made; position 0 of `terms` stands for it. */
+  /** The log's base index when the replica started. It corresponds to `terms[0]`. */
   readonly baseIndex: LogIndex;
   readonly terms: Term[];
-  /** Oldest first: at most as many as the disk has under way. */
+  /** The WAL writes in flight, oldest first. */
   readonly underWay: Unit[];
 }
 
@@ -33,7 +33,7 @@ export class DurableLogChecker {
     this.violations = violations;
   }
 
-  /** What it read from its disk is durable. */
+  /** The log that a replica starts with was read from disk, so it is durable. */
   replicaStarted(nodeId: NodeId, raft: RaftView): void {
     const { baseIndex, lastIndex } = raft;
     const terms: Term[] = [];

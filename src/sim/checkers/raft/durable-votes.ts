@@ -1,7 +1,6 @@
-// A vote leaves a node only when it is on its disk: "Updated on stable storage before responding to RPCs"
-// (Figure 2). Seen from the core's side: the hard state that it puts out is unsaved until its `persisted`
-// comes back, and while a vote is unsaved no message may tell of it. Whether the disk then really has it
-// shows at the next restart, which promises.ts looks at.
+// Checks that a vote is durable before it is sent: "Updated on stable storage before responding to RPCs"
+// (Figure 2). A hard state counts as unsaved until Raft receives the matching `persisted` input. promises.ts
+// checks at the next restart that the disk really has it.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Input, Output } from '../../../raft/io.js';
@@ -16,7 +15,7 @@ interface Vote {
 
 interface NodeVotes {
   saved: Vote;
-  /** What the disk has under way, oldest first: at most as many as there are units in flight. */
+  /** The hard states in flight, oldest first; at most one per WAL write. */
   readonly unsaved: (Vote & { readonly sequence: number })[];
 }
 
@@ -28,7 +27,7 @@ export class DurableVoteChecker {
     this.violations = violations;
   }
 
-  /** What an earlier member had under way ended with it; this one begins with what it read from its disk. */
+  /** A new replica starts with the vote on its disk. Its predecessor's pending writes are dropped. */
   replicaStarted(nodeId: NodeId, term: Term, votedFor: NodeId | undefined): void {
     this.votes.set(nodeId, { saved: { term, votedFor }, unsaved: [] });
   }
@@ -50,20 +49,20 @@ export class DurableVoteChecker {
     votes.unsaved.push({ sequence: persist.sequence, term, votedFor });
   }
 
-  /** A message left its node in an event that is over. */
+  /** Checks a message sent during an event that ran to completion. */
   sent(message: Message): void {
     const candidate = candidateOf(message);
     if (candidate === undefined) return;
     const votes = this.votes.get(message.from);
     const isThis = ({ term, votedFor }: Vote): boolean => term === message.term && votedFor === candidate;
-    // A vote that is durable is put out again with each later commit index.
+    // A durable vote is written again with each later commit index.
     if (votes === undefined || isThis(votes.saved) || !votes.unsaved.some(isThis)) return;
     const text = `the vote for ${candidate} in term ${message.term} left before it was durable`;
     this.violations.add('durableVote', message.from, text);
   }
 }
 
-/** For whom the message's sender voted. */
+/** The candidate that the message's sender voted for. */
 function candidateOf(message: Message): NodeId | undefined {
   if (message.kind === 'requestVote') return message.from;
   return message.kind === 'requestVoteResult' && message.voteGranted ? message.to : undefined;

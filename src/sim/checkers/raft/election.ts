@@ -1,6 +1,6 @@
-// Election Safety: "at most one leader can be elected in a given term" (Figure 3.2). A node that led a
-// term, crashed and came back may not lead the same term again either: its vote for itself is used up. Terms
-// grow by one with an election, so nobody is ever in one that so many elections would take as no run has.
+// Checks Election Safety: "at most one leader can be elected in a given term" (Figure 3.2). A leader that
+// restarts may not lead the same term again either, because its own vote is spent. Terms grow by one per
+// election, so a term above `termsMax` is also a violation.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Term } from '../../../raft/types.js';
@@ -17,7 +17,7 @@ export class ElectionChecker implements RaftChecker {
     this.violations = violations;
   }
 
-  /** Terms that had a leader. */
+  /** The number of terms that had a leader. */
   get electionCount(): number {
     return this.leaders.size;
   }

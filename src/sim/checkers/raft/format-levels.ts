@@ -1,13 +1,13 @@
-// Versions that meet: "a member below an entry's level does not append it", no state is above what its
-// software knows, a level never goes back, and a cluster is raised only when every member has run software
-// that knows the new level. Source: the rules of format levels in kv/format-level.ts.
+// Checks the format level rules of kv/format-level.ts in mixed-version clusters. A member never appends an
+// entry or holds a state above the level its software supports. The level never decreases, and it is upgraded
+// only after every member has run software that supports the new level.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Violations } from '../violations.js';
 import type { Observation, RaftChecker } from './node-view.js';
 
 interface Known {
-  /** Of the process that runs now, and the newest that ever ran. */
+  /** The highest level supported by the current process, and by any process that ran on the node. */
   readonly formatLevelMax: number;
   readonly newestLevelMax: number;
 }
@@ -27,7 +27,7 @@ export class FormatLevelChecker implements RaftChecker {
     return this.highest;
   }
 
-  /** A process starts that knows levels up to this. */
+  /** Records that a process started with support for levels up to `formatLevelMax`. */
   starts(nodeId: NodeId, formatLevelMax: number): void {
     const newestLevelMax = Math.max(formatLevelMax, this.software.get(nodeId)?.newestLevelMax ?? 0);
     this.software.set(nodeId, { formatLevelMax, newestLevelMax });
@@ -44,7 +44,7 @@ export class FormatLevelChecker implements RaftChecker {
     const { nodeId, raft, appendedFrom, lastIndex } = now;
     for (let index = appendedFrom; index <= lastIndex; index++) {
       const entry = raft.entry(index);
-      // The first byte of a batch of commands is its level; what is not in memory was seen when it came.
+      // A command batch's first byte is its level. Entries no longer in memory were checked when appended.
       if (entry?.kind !== 'command') continue;
       const level = entry.payload[0] ?? 0;
       this.meets(now, level);
@@ -63,7 +63,7 @@ export class FormatLevelChecker implements RaftChecker {
       const message = `has a state of format level ${level}; its software knows ${known.formatLevelMax}`;
       this.violations.add('formatLevel', nodeId, message);
     }
-    // What was applied and not yet stored may come again after a crash; what was stored may not be another.
+    // A crash may lose applied state that was not yet stored, so compare only once the node has caught up.
     const isStored = previous !== undefined && stateMachine.appliedIndex >= previous.appliedIndex;
     if (isStored && level < previous.formatLevel) {
       const message = `is of format level ${level} after it was of ${previous.formatLevel}`;
@@ -71,7 +71,7 @@ export class FormatLevelChecker implements RaftChecker {
     }
   }
 
-  /** A level is there for the first time: everybody must have known it by now. */
+  /** When a level first appears, every voter must already have run software that supports it. */
   private meets({ nodeId, raft }: Observation, level: number): void {
     if (level <= this.highest) return;
     this.highest = level;

@@ -1,5 +1,5 @@
-// Stores of replicas differ in what compaction has made superfluous: each removes it in its own time. What
-// they must share is what is left once everything is removed, found out here from the records alone.
+// Normalizes a store's records so that replicas can be compared. Each replica garbage-collects compacted
+// history at its own pace, so this computes what would remain after a complete collection.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { milestonesInReach } from '../../../kv/records/milestones.js';
@@ -18,7 +18,7 @@ import { recordKindOf } from '../../../kv/record-kinds.js';
 import { decodeVersion } from '../../../kv/records/version-record.js';
 import type { StoreRecord } from '../../../kv/store.js';
 
-/** All of them ascending, as a store has them that has removed all it may. Throws CORRUPT. */
+/** Returns the records that survive garbage collection, ascending. Throws CORRUPT. */
 export function keptRecords(records: readonly StoreRecord[]): StoreRecord[] {
   const applied = records.find(({ key }) => key === appliedKey);
   const compacted = applied === undefined ? 0 : decodeApplied(applied.value).compactedRevision;

@@ -1,6 +1,6 @@
-// A leader that answers a read by its lease is the only one: while the answer leaves, nobody leads a later
-// term. That is more than linearizability asks for, and shows a lease that is too long before any client has
-// read at the wrong moment. By true time, whatever the clocks of the nodes say.
+// Checks leader leases: when a leader serves a lease read, no node leads a later term. The check uses true
+// time, not node clocks. It is stricter than linearizability, so it finds an overlong lease even if no client
+// reads at the critical moment.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Term } from '../../../raft/types.js';
@@ -14,7 +14,7 @@ interface Member {
 export class LeaseChecker {
   private readonly violations: Violations;
   private readonly members: () => readonly Member[];
-  /** By node, how many reads it had answered by a lease. */
+  /** The number of lease reads that each node had served at the last check. */
   private readonly answered = new Map<NodeId, number>();
 
   constructor(violations: Violations, members: () => readonly Member[]) {
@@ -22,12 +22,12 @@ export class LeaseChecker {
     this.members = members;
   }
 
-  /** After an event of the node. Whether it answered a read by its lease in it. */
+  /** Call after each event of the node. Returns whether it served a lease read in that event. */
   look({ name, raft }: Member, leaseReads: number): boolean {
     const before = this.answered.get(name) ?? 0;
     if (leaseReads === before) return false;
     this.answered.set(name, leaseReads);
-    // Another process, or another member in it, counts anew.
+    // The counter resets with a new process or replica.
     if (leaseReads === 0) return false;
     const term = raft?.currentTerm ?? 0;
     const later = this.members().find((other) => {

@@ -6,14 +6,14 @@ import type { LogIndex, Term } from '../../../raft/types.js';
 import type { Observation, RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-/** Terms and indexes in one key: index below 2^26, term below 2^27. */
+/** Packs a term and an index into one key: index below 2^26, term below 2^27. */
 const indexFactor = 0x400_0000;
 
 export class LogChecker implements RaftChecker {
   private readonly violations: Violations;
   /** The hash of the log up to each entry that any node ever had, by term and index. */
   private readonly hashes = new Map<number, number>();
-  /** Times that a follower removed entries that conflicted. */
+  /** How often a follower truncated conflicting entries. */
   truncationCount = 0;
 
   constructor(violations: Violations) {
@@ -25,7 +25,7 @@ export class LogChecker implements RaftChecker {
     return this.hashes.get(term * indexFactor + index);
   }
 
-  /** The log of the cluster begins after this entry, which was another cluster's. */
+  /** Starts a restored cluster's log after this entry of the original cluster. */
   beginAfter(index: LogIndex, term: Term): void {
     this.hashes.set(term * indexFactor + index, 0);
   }

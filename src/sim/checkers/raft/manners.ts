@@ -1,10 +1,10 @@
-// How clients are treated: "Every request is answered exactly once", in the time that the caller gave it, and
-// with an error that is honest about what went wrong. Says nothing about whether an answer is right.
+// Checks that every request completes within its timeout, and fails only with an expected error code. Other
+// checkers verify the contents of responses.
 
 import { describeOperation, type OperationCall, type OperationRecord } from '../../history/history.js';
 import type { Violations } from '../violations.js';
 
-/** What a client may be told when things go wrong; every other error of a sound request is a bug. */
+/** The errors that faults may cause. Any other error for a valid request is a bug. */
 const honestErrors = new Set([
   'TIMEOUT',
   'UNAVAILABLE',
@@ -13,10 +13,10 @@ const honestErrors = new Set([
   'SESSION_EXPIRED',
   'SESSION_LIMIT',
 ]);
-/** What belongs to a newer level in a run in which versions meet (world/machine/software.ts). */
+/** Whether the call needs the newer format level in a mixed-version run (world/machine/software.ts). */
 const isNewer = (call: OperationCall): boolean =>
   call.kind === 'delete' || call.kind === 'transaction' || (call.kind === 'put' && call.twin !== undefined);
-/** Virtual clients are never busy: an answer is at most this late. */
+/** The allowed delay past a deadline. It is small because simulated clients are never busy. */
 const lateUsMax = 50_000;
 
 export function checkManners(operation: OperationRecord, violations: Violations): void {

@@ -1,8 +1,9 @@
-// Who the members are, over all changes: "a server always uses the latest configuration in its log" (§4.1),
-// changes of voters go over a joint configuration of the old and the new ones (§4.3), one at a time, so that
-// quorums of consecutive configurations meet; and as of each index the members are the same on every node. An
-// id is that of one data folder for ever, a token lets one node in, and unless somebody asks for it nobody
-// votes before he has caught up (§4.2.1).
+// Checks membership changes:
+// - "A server always uses the latest configuration in its log" (§4.1), and all nodes agree on the members at
+//   each index.
+// - Voters change one step at a time through a joint configuration (§4.3), so consecutive quorums intersect.
+// - A node id belongs to one data directory forever, and a join token admits one node.
+// - A node votes only after catching up (§4.2.1), unless an operator promotes it.
 
 import type { NodeId } from '../../../base/env.js';
 import type { LogIndex, Term } from '../../../raft/types.js';
@@ -17,18 +18,18 @@ interface MembersAt {
 
 export class MembersChecker implements RaftChecker {
   private readonly violations: Violations;
-  /** Every entry about the members that any log had, by index and term. */
+  /** Every configuration entry seen in any log, by index and term. */
   private readonly appended = new Map<string, Uint8Array>();
-  /** Those that were committed, ascending. */
+  /** The committed configuration entries, ascending. */
   private readonly committed: MembersAt[] = [];
   private committedThrough: LogIndex = 0;
-  /** The members by the newest entry that is committed; `undefined`: they are those of the formation. */
+  /** The latest committed membership; `undefined` if it has not changed since bootstrap. */
   newest: ClusterMembers | undefined;
   private readonly folders = new Map<NodeId, string>();
   private readonly tokens = new Map<string, NodeId>();
-  /** By which entry each node became a member. */
+  /** The index of the entry that added each node. */
   private readonly joined = new Map<NodeId, LogIndex>();
-  /** How far the log of each node went. */
+  /** Each node's durable index. */
   private readonly durable = new Map<NodeId, LogIndex>();
   private readonly asked = new Set<NodeId>();
 
@@ -36,12 +37,12 @@ export class MembersChecker implements RaftChecker {
     this.violations = violations;
   }
 
-  /** Whether an entry that says so is committed. */
+  /** Whether the node's removal is committed. */
   isRemoved(nodeId: NodeId): boolean {
     return this.newest?.removed.includes(nodeId) ?? false;
   }
 
-  /** An operator wants it to vote at once. */
+  /** Records that an operator asked to promote the node immediately. */
   letVote(nodeId: NodeId): void {
     this.asked.add(nodeId);
   }
@@ -54,7 +55,7 @@ export class MembersChecker implements RaftChecker {
       this.appended.set(nameOf(index, entry.term), entry.payload);
       if (now.role !== 'leader' || entry.term !== now.currentTerm) continue;
       this.checkNewcomers(now.nodeId, index, decodeMembers(entry.payload));
-      // Else two leaders could each commit members of whom the other one knows nothing (raft-dev, July 2015).
+      // Otherwise two leaders could commit disjoint configurations (raft-dev, July 2015).
       if (now.log.termAt(now.commitIndex) !== now.currentTerm)
         this.add(now.nodeId, `changes the members by entry ${index} before it has committed one of its term`);
     }
@@ -74,7 +75,7 @@ export class MembersChecker implements RaftChecker {
     }
   }
 
-  /** The configuration of a node is that of the newest entry about the members in its log. */
+  /** A node's configuration must be the latest configuration entry in its log. */
   private checkInEffect({ nodeId, raft, lastIndex, baseIndex, appendedFrom, log }: Observation): void {
     const { configurationIndex } = raft;
     for (let index = Math.max(configurationIndex + 1, appendedFrom, 2); index <= lastIndex; index++) {
@@ -86,7 +87,7 @@ export class MembersChecker implements RaftChecker {
     this.add(nodeId, `goes by the members of entry ${configurationIndex}, which its log does not have`);
   }
 
-  /** The first node shows the entry as committed. */
+  /** Called when the first node shows the entry as committed. */
   private commit({ nodeId, log }: Observation, index: LogIndex): void {
     this.committedThrough = index;
     const payload = this.appended.get(nameOf(index, log.termAt(index) ?? 0));
@@ -120,7 +121,7 @@ export class MembersChecker implements RaftChecker {
   private checkApplied({ nodeId, stateMachine, raft }: Observation): void {
     if (stateMachine === undefined || stateMachine.appliedIndex > this.committedThrough) return;
     const { appliedIndex, configuration } = stateMachine;
-    // The newest ones first: that is where nearly everybody is.
+    // Search from the end, because most nodes have applied the latest configuration.
     let position = this.committed.length - 1;
     while (position >= 0 && (this.committed[position] as MembersAt).index > appliedIndex) position--;
     const expected = this.committed[position];
@@ -143,11 +144,11 @@ function nameOf(index: LogIndex, term: Term): string {
   return `${index}/${term}`;
 }
 
-/** Whether those who voted before still decide: nobody new votes, and nobody leaves, but over a joint one. */
+/** Whether `next` is a legal successor: voters are added or removed only through a joint configuration. */
 function follows(before: ClusterMembers, next: ClusterMembers): boolean {
   const deciding = idsOf(before, 'voter', 'joining');
   const isJoint = idsOf(before, 'joining', 'leaving') !== '';
-  // What ends a joint configuration is no further change.
+  // The entry that leaves a joint configuration must not start another change.
   if (isJoint && idsOf(next, 'joining', 'leaving') !== '') return false;
   return idsOf(next, 'voter', 'leaving') === deciding;
 }

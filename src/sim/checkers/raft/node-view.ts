@@ -1,7 +1,6 @@
-// What the checkers may see of a node, and a mirror of its log that costs nothing while the log stands
-// still. The mirror keeps, per index, a hash of the whole log up to there, so that "the logs are identical
-// in all entries up through the given index" (Log Matching, Figure 3.2) is one comparison. Checkers never
-// change a node.
+// The checkers' read-only view of a node, and an incrementally updated mirror of its log. The mirror stores a
+// hash of the log prefix at each index, so checking that "the logs are identical in all entries up through
+// the given index" (Log Matching, Figure 3.2) takes one comparison.
 
 import { Hash64 } from '../../../base/hash.js';
 import type { NodeId } from '../../../base/env.js';
@@ -14,17 +13,17 @@ export interface RaftView {
   readonly votedFor: NodeId | undefined;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
-  /** Entries through here are not in the log any more, and the term of that one; 0, 0 for a log from 1 on. */
+  /** The index and term of the last compacted entry; both 0 if the log starts at 1. */
   readonly baseIndex: LogIndex;
   readonly baseTerm: Term;
   readonly lastIndex: LogIndex;
-  /** Through here the log is on this node's disk. */
+  /** The last index that is on this node's disk. */
   readonly durableIndex: LogIndex;
-  /** Neither votes nor stands for election. */
+  /** While true, the node neither votes nor stands for election. */
   readonly isCatchingUp: boolean;
   /** When its timer is due, by its own clock. */
   readonly deadlineMs: number;
-  /** Who votes, as it goes by it now, and the entry that says so; 0: the formation. */
+  /** The configuration in effect, and the index of its entry (0 for the bootstrap configuration). */
   readonly configuration: Configuration;
   readonly configurationIndex: LogIndex;
   termAt(index: LogIndex): Term | undefined;
@@ -44,10 +43,10 @@ export interface PeerView {
 /** The getters of the production state machine. */
 export interface StateMachineView {
   readonly appliedIndex: LogIndex;
-  /** Through here the effects are in the store, durably. */
+  /** The last index whose effects are durable in the store. */
   readonly durableAppliedIndex: LogIndex;
   readonly formatLevel: number;
-  /** The newest entry about the members that was applied; `undefined`: none was but the formation. */
+  /** The last applied configuration entry; `undefined` if there was none after bootstrap. */
   readonly configuration: { readonly index: LogIndex; readonly payload: Uint8Array } | undefined;
   /**
    * Hash of the state after the entry at `index`; `undefined` when it is not kept any more, or not yet
@@ -60,8 +59,8 @@ export interface StateMachineView {
 export interface Observation {
   readonly nodeId: NodeId;
   /**
-   * Counts the starts of the process, from 1. The part below 1 counts the members that it has had in place of
-   * its first one: after a snapshot was installed, or a damaged disk was rebuilt.
+   * The integer part counts process starts, from 1. The fraction counts replica replacements within the
+   * process, after a snapshot install or a disk repair.
    */
   readonly incarnation: number;
   readonly role: string;
@@ -70,48 +69,45 @@ export interface Observation {
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
   readonly durableAppliedIndex: LogIndex;
-  /** Of the state; 0 while there is none. */
+  /** The state machine's format level; 0 if there is no state machine. */
   readonly formatLevel: number;
   readonly baseIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly durableIndex: LogIndex;
   readonly isCatchingUp: boolean;
-  /** How often a damaged disk of this node was about to be replaced. */
+  /** The number of disk repairs started on this node. */
   readonly repairsBegun: number;
   readonly log: LogMirror;
-  /** Entries from this index on were removed since; `undefined` when none were. */
+  /** The first index truncated since the previous observation, if any. */
   readonly truncatedFrom: LogIndex | undefined;
-  /** Entries from this index on are new since; lastIndex + 1 when none are. */
+  /** The first index appended since the previous observation; `lastIndex + 1` if none. */
   readonly appendedFrom: LogIndex;
   readonly stateMachine: StateMachineView | undefined;
-  /** As it is now, also when this is looked at later. */
+  /** The live Raft instance, not a snapshot of it. */
   readonly raft: RaftView;
 }
 
-/**
- * A property of the consensus, checked on each observation that differs from the one before of the same
- * node.
- */
+/** Checks a Raft property on each observation that differs from the node's previous one. */
 export interface RaftChecker {
   /**
-   * `before`: the previous observation of the same incarnation; `undefined` right after a start. `earlier`:
-   * then the last one of the incarnation before; `undefined` right after the very first start.
+   * `before` is the previous observation of the same incarnation, or `undefined` right after a start. In that
+   * case `earlier` is the last observation of the previous incarnation, if there was one.
    */
   observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void;
 }
 
 /**
- * Whether the member, seen for the first time, was made of a disk that had been damaged, so that it may have
- * forgotten what it promised. A repair that was begun came to its end before: cut short, it leaves the damage
- * to be found again, and no member.
+ * Whether a newly observed replica was rebuilt from a corrupt disk, and so may have forgotten votes and
+ * acknowledgements. A started repair must have completed: an interrupted one leaves the corruption to be
+ * detected again, and starts no replica.
  */
 export function isRebuilt(now: Observation, earlier: Observation | undefined): boolean {
   return now.isCatchingUp && now.repairsBegun > (earlier?.repairsBegun ?? 0);
 }
 
 /**
- * Whether each majority that is needed is made of nodes of which `isSo` is true. Counted here and not by the
- * core, whose counting is what is judged.
+ * Whether the nodes that satisfy `isSo` form a majority of every voter set. This does not reuse Raft's quorum
+ * code, which is under test.
  */
 export function isMajority(
   { voters, outgoingVoters = voters }: Configuration,
@@ -121,15 +117,15 @@ export function isMajority(
 }
 
 export class LogMirror {
-  /**
-   * What the log began after when it was first seen; position 0 stands for it. What is cut off since stays
-   * known.
-   */
+  /** The base index when the log was first observed (array position 0). Entries compacted later are kept. */
   readonly baseIndex: LogIndex;
   private readonly terms: Term[];
   private readonly hashes: (number | undefined)[];
 
-  /** `baseHash`: of the entries 1 .. baseIndex as others had them; `undefined` when nobody ever did. */
+  /**
+   * `baseHash` is the hash of entries 1 .. `baseIndex` as seen on other nodes; `undefined` if no node had
+   * them.
+   */
   constructor(baseIndex: LogIndex, baseTerm: Term, baseHash: number | undefined) {
     this.baseIndex = baseIndex;
     this.terms = [baseTerm];
@@ -150,8 +146,8 @@ export class LogMirror {
   }
 
   /**
-   * Follows the node's log. `hashOf` gives the hash up to an entry whose payload is not in memory, as other
-   * nodes had it with the same index and term. Returns from where entries went and came.
+   * Updates the mirror from the node's log, and returns the first truncated and appended indexes. For an
+   * entry that is not in memory, `hashOf` supplies the hash seen on other nodes at the same index and term.
    */
   update(
     raft: RaftView,

@@ -1,8 +1,9 @@
-// What a node promised to others must survive its crash: "Updated on stable storage before responding to
-// RPCs" (Figure 2). Votes and acknowledgements are taken from the messages themselves as they leave: what
-// they promise must be durable by then, and after each restart the node must still know its terms and votes
-// and hold every entry that it acknowledged and did not replace since. A node whose disk was damaged may
-// forget, and so may neither vote nor stand for election until it has caught up.
+// Checks that votes and acknowledgements survive crashes: "Updated on stable storage before responding to
+// RPCs" (Figure 2). They are recorded from outgoing messages and must be durable when sent. After a restart
+// the node must still have its term, its vote and every acknowledged entry that it has not replaced.
+//
+// A node with a corrupt disk may forget them, so it must not vote or stand for election until it has caught
+// up.
 
 import { assertNever } from '../../../base/assert.js';
 import type { NodeId } from '../../../base/env.js';
@@ -12,14 +13,14 @@ import { isRebuilt, type Observation, type RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
 interface Promises {
-  /** The highest term the node ever spoke in, except to ask for a pre-vote. */
+  /** The highest term in any message that the node sent, excluding pre-votes. */
   term: Term;
   /** Its vote in each term. */
   readonly votes: Map<Term, NodeId>;
   /** The last entry acknowledged and not replaced since, and the hash of the log up to it. */
   acknowledgedIndex: LogIndex;
   acknowledgedHash: number | undefined;
-  /** The highest term of a leader that the node acknowledged entries to. Survives what the node forgets. */
+  /** The highest term in which the node acknowledged entries. Kept across rebuilds. */
   followedTerm: Term;
 }
 
@@ -37,8 +38,8 @@ export class PromiseChecker implements RaftChecker {
   }
 
   /**
-   * A message leaves its node, which was seen last as `node`. `isCutShort`: the node crashed in the event
-   * that sent it, so that what it has of its disk may be newer than what was seen.
+   * Records an outgoing message; `node` is the sender's last observation. `isCutShort` means that the sender
+   * crashed during the event, so its disk may be ahead of that observation.
    */
   sent(message: Message, node: Observation, isCutShort: boolean): void {
     const promises = this.promisesOf(message.from);
@@ -85,10 +86,10 @@ export class PromiseChecker implements RaftChecker {
       this.keepThrough(promises, now.truncatedFrom - 1, now);
     } else if (isRebuilt(now, earlier)) {
       this.checkForgotten(now, promises);
-      // Nobody heard of a term above the one it begins in, so a vote in such a term counted for nobody. Votes
-      // up to there stay: another one in the same term would still be one too many.
+      // No peer knows a term above the node's starting term, so votes in higher terms never counted. Earlier
+      // votes are kept: a second vote in the same term would still be a violation.
       for (const term of promises.votes.keys()) if (term > now.currentTerm) promises.votes.delete(term);
-      // It begins with a vote for itself, so that it has none left in that term.
+      // The node starts with a vote for itself, so it cannot vote again in that term.
       if (now.votedFor !== undefined) promises.votes.set(now.currentTerm, now.votedFor);
       promises.term = now.currentTerm;
       this.keepThrough(promises, Math.min(promises.acknowledgedIndex, now.lastIndex), now);
@@ -98,9 +99,9 @@ export class PromiseChecker implements RaftChecker {
   }
 
   /**
-   * What a rebuilt member may not forget. A leader of a term was elected by a majority, and one of those is
-   * among the others that the member heard: it begins in that term at least. And of a term in which it may
-   * have voted it must not have a vote left.
+   * Checks a rebuilt member's starting term and vote. Any leader was elected by a majority, which includes a
+   * peer that the member consulted, so the member starts in at least that leader's term. It must not be free
+   * to vote in a term in which it may already have voted.
    */
   private checkForgotten({ nodeId, currentTerm, votedFor }: Observation, promises: Promises): void {
     if (currentTerm < promises.followedTerm) {
@@ -121,7 +122,7 @@ export class PromiseChecker implements RaftChecker {
     node: Observation,
     isCutShort: boolean,
   ): void {
-    // An answer to a leader of the past may speak of entries that a newer one has replaced since.
+    // A response to a former leader may refer to entries that a newer leader has since replaced.
     const isCurrent = term >= node.currentTerm && !isCutShort;
     if (matchIndex > node.lastIndex || (isCurrent && matchIndex > node.durableIndex)) {
       if (!isCurrent) return;
@@ -143,7 +144,7 @@ export class PromiseChecker implements RaftChecker {
       this.violations.add('durableVote', now.nodeId, message);
     }
     const { acknowledgedIndex, acknowledgedHash } = promises;
-    // What the log begins after is committed, and compared with what all others have.
+    // The log's base entry is committed, and is compared with the other nodes elsewhere.
     if (acknowledgedIndex <= now.log.baseIndex) return;
     if (now.log.hashAt(acknowledgedIndex) === acknowledgedHash) return;
     if (this.isReplacedBySnapshot(now, earlier)) {
@@ -156,7 +157,7 @@ export class PromiseChecker implements RaftChecker {
 
   /**
    * "If existing log entry has same index and term as snapshot's last included entry, retain log entries
-   * following it" (Figure 5.3): only a log that contradicts the snapshot may be given up for it.
+   * following it" (Figure 5.3): a snapshot may replace only a log that conflicts with it.
    */
   private isReplacedBySnapshot(now: Observation, earlier: Observation | undefined): boolean {
     const { baseIndex } = now.log;
@@ -177,7 +178,7 @@ export class PromiseChecker implements RaftChecker {
     }
   }
 
-  /** The node never promised anything. */
+  /** Discards the node's recorded votes and acknowledgements. */
   forget(nodeId: NodeId): void {
     this.byNode.delete(nodeId);
   }

@@ -1,7 +1,10 @@
-// "A leader steps down if an election timeout elapses without a successful round of heartbeats to a majority
-// of its cluster" (§6.2). One that stays answers nobody, and keeps clients that could ask its successor.
-// Looked at whenever its timer runs, by its own clock: while it sleeps it harms nobody. And it never puts
-// that timer off, whatever else it is busy with: there it finds out that a quorum or its own disk is gone.
+// Checks CheckQuorum: "A leader steps down if an election timeout elapses without a successful round of
+// heartbeats to a majority of its cluster" (§6.2). A leader that stays cannot serve, and keeps clients from
+// its successor.
+//
+// The check runs when the leader's timer fires and uses the leader's clock, because a paused leader is
+// harmless. A busy leader must never postpone that timer, which is how it detects a lost quorum or a hung
+// disk.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Input } from '../../../raft/io.js';
@@ -13,18 +16,18 @@ import type { Violations } from '../violations.js';
 interface Leadership {
   readonly term: Term;
   /**
-   * When each other voter was heard last, by the clock of the leader; at first when it began to lead, or the
-   * other one to vote.
+   * When each voter was last heard from, by the leader's clock. Starts at the election or at the voter's
+   * promotion.
    */
   readonly heardMs: Map<NodeId, number>;
-  /** Its last step, and when its timer was due after that. */
+  /** The time of the leader's last step, and its timer deadline after that step. */
   steppedMs: number;
   deadlineMs: number;
-  /** Time since its timer ran last in which it did something, so that it did not sleep, and waited for it. */
+  /** How long the leader has been active, not paused, since its timer last fired. */
   awakeMs: number;
 }
 
-/** Who does nothing for longer may have slept. */
+/** A longer gap between steps may have been a pause. */
 const idleMsMax = 50;
 
 export class QuorumContactChecker {
@@ -42,7 +45,7 @@ export class QuorumContactChecker {
     this.leaderships.delete(nodeId);
   }
 
-  /** `raft`: as the step has left it. */
+  /** `raft` is the state after the step. */
   stepped(nodeId: NodeId, input: Input, raft: RaftView): void {
     if (raft.role !== 'leader') {
       this.leaderships.delete(nodeId);
@@ -65,8 +68,8 @@ export class QuorumContactChecker {
     if (input.kind === 'message' && isOfFollower(input.message, known.term)) {
       known.heardMs.set(input.message.from, input.now);
     }
-    // From when its timer is due the time is the platform's, which has more to do than it can: also when this
-    // step is that timer, late, and has put the next one off.
+    // Time past the deadline is caused by an overloaded event loop, so it does not count. That also holds if
+    // this step is the late timer itself, and has postponed the next one.
     const waitedMs = Math.min(input.now, known.deadlineMs) - known.steppedMs;
     known.awakeMs += Math.max(0, Math.min(waitedMs, idleMsMax));
     known.steppedMs = input.now;
@@ -94,7 +97,7 @@ function votersOf({ configuration: { voters, outgoingVoters = [] } }: RaftView):
   return [...voters, ...outgoingVoters];
 }
 
-/** Whoever does not follow, and asks for votes, is no quorum of this leader. */
+/** Only follower messages count as quorum contact; vote requests do not. */
 function isOfFollower({ kind, term }: Message, leaderTerm: Term): boolean {
   if (term !== leaderTerm) return false;
   return kind === 'appendEntriesResult' || kind === 'heartbeatResult' || kind === 'readIndex';

@@ -1,5 +1,5 @@
-// All checkers of the consensus behind one call per event. Most events change nothing that they look at, so
-// the first thing is to notice that: a handful of comparisons, and no allocation.
+// Runs all Raft checkers with one call per event. Most events change nothing relevant, so a fast path detects
+// that with a few comparisons and no allocation.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Input, Output } from '../../../raft/io.js';
@@ -37,7 +37,7 @@ interface Watched {
   readonly earlier: Observation | undefined;
 }
 
-/** What the core is configured to keep to. */
+/** The configured limits that Raft must respect. */
 export interface CheckedLimits {
   readonly inFlight: InFlightLimits;
   readonly electionTimeoutMsMax: number;
@@ -84,15 +84,15 @@ export class RaftCheckers {
     ];
   }
 
-  /** The cluster was restored: its log begins after an entry that nobody has. */
+  /** Starts a restored cluster's log after an entry that no node has. */
   beginAfter(index: LogIndex, term: Term): void {
     this.logs.beginAfter(index, term);
     this.committed.beginAfter(index, term);
   }
 
   /**
-   * Looks at a node after an event of its. `incarnation` counts the starts of its process, in its fraction
-   * the members of the process (see `Observation`). Returns what changed, if anything did.
+   * Checks a node after one of its events. See `Observation` for `incarnation`. Returns the new and previous
+   * observations, or `undefined` if nothing changed.
    */
   observe(
     nodeId: NodeId,
@@ -105,7 +105,7 @@ export class RaftCheckers {
     const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) =>
       this.logs.hashOf(index, term),
     );
-    // Field by field: this is made several times for each entry, and spreading costs five times as much.
+    // Built field by field: this runs several times per entry, and spreading costs five times as much.
     const now: Observation = {
       nodeId,
       incarnation,
@@ -137,8 +137,7 @@ export class RaftCheckers {
   }
 
   /**
-   * A message left a node in an event, after which the node was observed, unless the event was cut short by
-   * its crash.
+   * Checks an outgoing message. The sender has been observed after the event, unless it crashed during it.
    */
   sent(message: Message, isCutShort = false): void {
     const node = this.watched.get(message.from)?.last;
@@ -146,12 +145,12 @@ export class RaftCheckers {
     if (!isCutShort) this.durableVotes.sent(message);
   }
 
-  /** The node, which has no member, is about to replace its damaged disk. */
+  /** Records that the node, which runs no replica, is about to repair its corrupt disk. */
   repairBegins(nodeId: NodeId): void {
     this.repairsBegun.set(nodeId, (this.repairsBegun.get(nodeId) ?? 0) + 1);
   }
 
-  /** A member of the node was made and is as it began; its steps will be told. */
+  /** Records the initial state of a new replica. Its steps are then reported through `stepped`. */
   replicaStarted(nodeId: NodeId, raft: RaftView): void {
     this.durableVotes.replicaStarted(nodeId, raft.currentTerm, raft.votedFor);
     this.durableLogs.replicaStarted(nodeId, raft);
@@ -161,7 +160,7 @@ export class RaftCheckers {
     this.readIndexes.replicaStarted(nodeId);
   }
 
-  /** The node's core took a step, and is now as `raft` says. */
+  /** Checks one Raft step; `raft` is the state after it. */
   stepped(nodeId: NodeId, input: Input, output: Output, raft: RaftView): void {
     this.durableVotes.stepped(nodeId, input, output);
     this.durableLogs.stepped(nodeId, input, output);
@@ -172,8 +171,7 @@ export class RaftCheckers {
   }
 
   /**
-   * By a fault of the plan the node's disk is that of an earlier time, which it cannot know: what it promised
-   * since is not held against it.
+   * Discards the node's votes and acknowledgements after an injected disk rollback, which it cannot detect.
    */
   forget(nodeId: NodeId): void {
     this.watched.delete(nodeId);

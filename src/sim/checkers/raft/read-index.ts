@@ -1,8 +1,7 @@
-// What a linearizable read may be answered from: a state that holds everything that was committed anywhere
-// when the read was asked for. "The read index is at least as large as any commit that happened before the
-// read" is what both the round of heartbeats and the commit in the own term are for (dissertation §6.4). Seen
-// at the core, so that it does not take a client that reads at the right moment to notice. Never looks at a
-// clock: what was committed is what any node had shown by then.
+// Checks that a read index covers every entry that any node had shown as committed when the read was
+// requested. The heartbeat round and the commit in the leader's own term exist to guarantee this
+// (dissertation §6.4). The check runs on Raft's output and uses no clock, so it does not depend on a client
+// reading at the critical moment.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Input, Output } from '../../../raft/io.js';
@@ -12,7 +11,10 @@ import type { Violations } from '../violations.js';
 export class ReadIndexChecker {
   private readonly violations: Violations;
   private readonly committedIndex: () => LogIndex;
-  /** By node and request, for reads that wait: what was committed when asked. Bounded by `readsMax`. */
+  /**
+   * For each pending read, by node and request id, the global commit index when it was requested. Bounded by
+   * `readsMax`.
+   */
   private readonly asked = new Map<NodeId, Map<number, LogIndex>>();
 
   /** `committedIndex`: the last index that any node ever showed as committed. */

@@ -1,9 +1,10 @@
-// Replicas that applied the same entries are the same, byte for byte: history, heads, tombstones, sessions
-// and what they say of themselves. And each one is what it says: its content hash, kept up to date write by
-// write, equals the hash of what is there, that of its tables too, and every key's head is its newest
-// version; every record is of a kind that belongs in a store. What compaction has made superfluous each
-// removes in its own time, so that does not count. Looked at in the stores' own records, at the end of a run;
-// while it lasts, committed.ts compares the state hash of each index.
+// Compares the replicas' store records at the end of a run. (During the run, committed.ts compares state
+// hashes.)
+//
+// Replicas at the same applied index must be byte-identical in history, heads, tombstones, sessions and
+// metadata, ignoring compacted records that await garbage collection. Each must also be self-consistent: its
+// incremental content and table hashes match its records, each key's head is its newest version, and every
+// record has a known kind.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { recordKindOf } from '../../../kv/record-kinds.js';
@@ -27,13 +28,13 @@ import { keptRecords } from './kept-records.js';
 
 export interface Replica {
   readonly name: string;
-  /** All of its store, ascending; empty when it never had anything. */
+  /** All records of its store, ascending; empty if it never stored anything. */
   readonly records: readonly StoreRecord[];
 }
 
 /**
- * Compares those that are at the same applied index, and each with itself. A store that contradicts itself is
- * a violation too, not an exception.
+ * Compares replicas at the same applied index, and checks each for self-consistency. An inconsistent store is
+ * reported as a violation, not thrown.
  */
 export function checkReplicas(replicas: readonly Replica[], violations: Violations): void {
   const firstAt = new Map<number, Replica>();
@@ -54,7 +55,7 @@ export function checkReplicas(replicas: readonly Replica[], violations: Violatio
   }
 }
 
-/** What counts; all of it when that cannot be told, because `problemOf` says why. */
+/** The records to compare. Falls back to all records if decoding fails, which `problemOf` reports. */
 function readableOf(records: readonly StoreRecord[]): readonly StoreRecord[] {
   try {
     return keptRecords(records);
@@ -68,7 +69,7 @@ function appliedIndexOf({ records }: Replica): number {
   try {
     return record === undefined ? 0 : decodeApplied(record.value).appliedIndex;
   } catch {
-    // `problemOf` has said so.
+    // `problemOf` has already reported this.
     return -1;
   }
 }
@@ -91,7 +92,7 @@ function problemOf({ records }: Replica): string | undefined {
   }
 }
 
-/** What the records say against each other; throws for one that is malformed. */
+/** Describes the first inconsistency among the records. Throws for a malformed record. */
 function contradictionOf(records: readonly StoreRecord[]): string | undefined {
   const newest = new Map<ByteString, Version>();
   const byKey = new Map<ByteString, Uint8Array>();
@@ -111,7 +112,7 @@ function contradictionOf(records: readonly StoreRecord[]): string | undefined {
     if (place === undefined) continue;
     const version = decodeVersion(value, undefined, place.revision, place.sub);
     const before = newest.get(version.key);
-    // The one before it may be gone where both are old, or where it was a deletion.
+    // The previous version may have been collected if both are compacted, or if it was a deletion.
     const isCreation = version.createRevision === version.modRevision;
     const mayMiss = place.revision <= compacted || (isCreation && version.previousRevision <= compacted);
     const isNext = version.previousRevision === (before?.modRevision ?? 0);

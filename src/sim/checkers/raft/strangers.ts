@@ -1,7 +1,7 @@
-// What somebody achieves who reaches every node and knows no secret: nothing. In an event in which a node
-// hears from him, it closes no link but his, and its core is told of no message and of no change of a peer;
-// so nobody's term, vote, log, links or standing is his doing. And until somebody has proved himself, which
-// he cannot, he is told nothing that only members know: names, numbers drawn for his link, and words.
+// Checks that an attacker who can reach every node but lacks the cluster secret has no effect. While a node
+// handles the attacker's message, it must not close any other link or pass any peer input to Raft, so no
+// term, vote, log or connection can be affected. An unauthenticated peer may learn only node names, its
+// link's nonce and error messages.
 
 import type { NodeId } from '../../../base/env.js';
 import { toHex } from '../../../base/bytes.js';
@@ -10,23 +10,23 @@ import { decodeFormation } from '../../../wire/commands/entry-codec.js';
 import type { PeerFormation, PeerFrame } from '../../../wire/peers/frames.js';
 import type { Violations } from '../violations.js';
 
-/** What the core of a node learns from its peers. */
+/** The Raft inputs that originate from peers. */
 const fromPeers: readonly Input['kind'][] = ['message', 'peerDown', 'peerUp', 'peerReset', 'snapshotEnded'];
 
 export class StrangerChecker {
   private readonly violations: Violations;
   private readonly stranger: string;
   private readonly isMember: (nodeId: string) => boolean;
-  /** Members show certificates: he is told nothing at all. */
+  /** With mTLS, the attacker must receive nothing at all. */
   isCertified = false;
-  /** Who hears from him in the event under way. */
+  /** The node that is handling the attacker's input in the current event. */
   private listener: NodeId | undefined;
-  /** With what they are. */
+  /** Maps each secret value to its description. */
   private readonly secrets = new Map<string, string>();
 
   /**
-   * `stranger`: the name of his host. `isMember`: whether a node is part of a cluster; one that is not has
-   * nothing to hide, and no secret by which it could know its members.
+   * `stranger` is the attacker's host name. `isMember` returns whether a node belongs to a cluster; one that
+   * does not has nothing to hide, and no secret to authenticate peers with.
    */
   constructor(violations: Violations, stranger: string, isMember: (nodeId: string) => boolean) {
     this.violations = violations;
@@ -42,21 +42,21 @@ export class StrangerChecker {
     if (from === this.stranger) this.listener = by;
   }
 
-  /** A node closes a link to another one. */
+  /** Called when a node closes a peer link. */
   closed(by: NodeId, to: string, reason: string): void {
     if (to === this.stranger) this.checkWords(by, reason);
     else if (this.listener === by && this.isMember(by))
       this.add(by, `closes its link with ${to} by what he said: ${reason}`);
   }
 
-  /** The core of a node did a step. */
+  /** Called after each Raft step. */
   stepped(nodeId: NodeId, input: Input): void {
     if (this.listener !== nodeId || !fromPeers.includes(input.kind)) return;
     const what = input.kind === 'message' ? `a ${input.message.kind}` : input.kind;
     this.add(nodeId, `its core is given ${what} by what he said`);
   }
 
-  /** One member makes another node one: what is in it is what he must never know. */
+  /** Records the secrets in a bootstrap frame, which the attacker must never receive. */
   formed({ formation, secret }: PeerFormation): void {
     if (this.secrets.size > 0) return;
     const { clusterId, members } = decodeFormation(formation);

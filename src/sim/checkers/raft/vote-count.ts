@@ -1,6 +1,6 @@
-// "If votes received from majority of servers: become leader" (Figure 2, Candidates). Two leaders of one term
-// are what follows when a candidate takes less, but only where another one stands in the same moment; so the
-// votes are counted again here, from what a core was given. A pre-vote is none.
+// Recounts each new leader's votes from its Raft inputs: "If votes received from majority of servers: become
+// leader" (Figure 2, Candidates). Winning with too few votes would otherwise show only when two candidates
+// compete in one term. Pre-votes do not count.
 
 import type { NodeId } from '../../../base/env.js';
 import type { Input } from '../../../raft/io.js';
@@ -15,7 +15,7 @@ interface Granted {
 
 export class VoteCountChecker implements RaftChecker {
   private readonly violations: Violations;
-  /** The votes that reached each member since its start, of the newest term in which one did. */
+  /** The votes that each replica has received, for the latest term in which it received any. */
   private readonly granted = new Map<NodeId, Granted>();
 
   constructor(violations: Violations) {

@@ -1,12 +1,11 @@
-// Why no order of a few operations explains their answers, in words that a person can check. The common
-// shapes have sentences of their own; the rest is small enough to be tried by hand. It only words what was
-// proven, and never judges.
+// Explains a proven linearizability violation in a sentence that a person can verify. Common patterns have
+// specific explanations; other counterexamples are small enough to check by hand.
 
 import { quote } from '../../history/file.js';
 import { absent, nothing, type RegisterOperation } from '../clients/register-model.js';
 import type { Evidence } from './smallest-violation.js';
 
-/** `evidence`: a part of the register's operations that has no order, by call. */
+/** `evidence` is a non-linearizable subset of the register's operations, sorted by call time. */
 export function explainViolation(
   evidence: readonly Evidence[],
   operations: readonly RegisterOperation[],
@@ -35,7 +34,7 @@ function explainNeverWritten(
   return undefined;
 }
 
-/** Two that both replaced the same value, which was there once. */
+/** Two operations both replaced a value that was written only once. */
 function explainTwoSwaps(finders: readonly Evidence[]): string | undefined {
   const [first, second] = finders;
   if (finders.length !== 2 || first === undefined || second === undefined) return undefined;
@@ -45,7 +44,7 @@ function explainTwoSwaps(finders: readonly Evidence[]): string | undefined {
   return `${found(first)}, and ${found(second)}, ${once}`;
 }
 
-/** Every write of the value is before another write, which is before the one who found it. */
+/** A stale read: every write of the value precedes another write, which precedes the read. */
 function explainCovered(
   finders: readonly Evidence[],
   writers: readonly Evidence[],
@@ -66,7 +65,7 @@ function explainCovered(
   return undefined;
 }
 
-/** Someone found the newer value, and someone later the older one. */
+/** One read saw the newer value, and a later read saw the older one. */
 function explainBackInTime(finders: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
   for (const later of finders) {
     const own = writersOf(later.needs, writers).filter(({ call }) => call <= later.ret);
@@ -85,7 +84,7 @@ function explainBackInTime(finders: readonly Evidence[], writers: readonly Evide
   return undefined;
 }
 
-/** A value that was written once was found, then another one, then the first again. */
+/** Reads saw A, then B, then A again, although A was written only once. */
 function explainSeenAgain(finders: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
   for (const again of finders) {
     if (writersOf(again.needs, writers).length + (again.needs === absent ? 1 : 0) > 1) continue;
@@ -110,7 +109,7 @@ function writersOf(value: number, operations: readonly RegisterOperation[]): Reg
   return operations.filter(({ writes }) => writes === value);
 }
 
-/** The newest are the ones that a reader asks for. */
+/** Lists the two newest operations, which are the most relevant. */
 function listOf(operations: readonly RegisterOperation[]): string {
   const words = operations.slice(-2).map(wrote);
   if (operations.length > 2) words.push(`${operations.length - 2} more`);

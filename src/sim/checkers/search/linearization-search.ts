@@ -1,15 +1,14 @@
-// The search for an order of a register's operations that explains every answer: Wing and Gong's, with Lowe's
-// memoisation of configurations (which operations have taken effect, and the value then), on arrays and
-// without recursion. Four rules, each of which keeps an order to be found if there is one, make it all but
-// linear on histories whose values are mostly unique:
-// - An operation that only looks takes effect as soon as the value is the one that it found.
-// - Writes that nobody looks at take effect right before another write that covers them.
-// - A value is not left while somebody must still find it and nobody can bring it back.
-// - What may as well never have happened does only if who comes right after it finds its value. Of all orders
-//   take one with the fewest of those: in it a value that is written over unseen was written by somebody who
-//   had to.
-// Bounded by steps and configurations, never by time alone. Source: J. M. Wing, C. Gong, "Testing and
-// Verifying Concurrent Objects" (1993); G. Lowe, "Testing for Linearizability" (2017).
+// Searches for a linearization of a register's operations. This is Wing and Gong's algorithm with Lowe's
+// memoization of configurations (the linearized operations and the current value), using arrays and no
+// recursion. Four rules preserve completeness and make it nearly linear when most values are unique:
+// - A read is linearized as soon as the register has the value it saw.
+// - Writes that are never read are linearized right before a write that overwrites them.
+// - A value is not overwritten while a remaining operation needs it and no remaining write can restore it.
+// - An optional write is linearized only if the next operation reads its value. In an order with the fewest
+//   optional writes, every value overwritten unread comes from a definite write.
+//
+// The search is bounded by steps and configurations, never by time alone. Source: J. M. Wing, C. Gong,
+// "Testing and Verifying Concurrent Objects" (1993); G. Lowe, "Testing for Linearizability" (2017).
 
 import { absent, nothing, type OptionalClass, type PrunedRegister } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
@@ -17,14 +16,16 @@ import { VisitedConfigurations } from './visited-configurations.js';
 
 export type SearchResult =
   | { readonly kind: 'linearizable' }
-  /** `until`: when all had returned that kept the search from going on where it came furthest. A hint. */
+  /**
+   * `until` is a hint: the time by which the operations that blocked the deepest search path had returned.
+   */
   | { readonly kind: 'violation'; readonly until: number }
   | { readonly kind: 'undecided'; readonly reason: string };
 
 /**
- * Whether some order explains every answer. Uses up `budget`. First as if optional operations could happen
- * again and again: then it is all one how many did before, and there are far fewer configurations. No such
- * order, no order at all; and nearly always the order that is found does not use what there is not.
+ * Searches for an order that explains every response, consuming `budget`. The first pass lets optional
+ * operations repeat, which needs far fewer configurations because uses are not counted. If it finds no order,
+ * none exists. The exact pass runs only in the rare case that the order found repeats an operation.
  */
 export function searchLinearization(register: PrunedRegister, budget: SearchBudget): SearchResult {
   const result = new Search(register, budget, 'repeatable').run();
@@ -37,10 +38,10 @@ export function searchLinearization(register: PrunedRegister, budget: SearchBudg
 type Optionals = 'once' | 'repeatable';
 
 /**
- * Calls and returns form one list by time, a call before a return of the same moment (so the two are
- * concurrent). Node i + 1 is the call of operation i, node i + 1 + count its return, node 0 the list's head.
- * An operation takes effect by being lifted out of the list; what can take effect next is what is called
- * before the first return in the list.
+ * Calls and returns form one linked list in time order. At equal times calls come first, so the operations
+ * are concurrent. Node 0 is the head, node i + 1 is the call of operation i, and node i + 1 + count is its
+ * return. An operation is linearized by lifting it out of the list. The candidates are the calls before the
+ * first return.
  */
 class Search {
   private readonly register: PrunedRegister;
@@ -51,22 +52,25 @@ class Search {
   private readonly writes: Int32Array;
   private readonly next: Int32Array;
   private readonly previous: Int32Array;
-  /** By value: operations in the list that need it, and those in the list or still optional that write it. */
+  /**
+   * Per value, the number of listed operations that need it. `writers` counts listed and unused optional
+   * writes.
+   */
   private readonly needed: Int32Array;
   /** By value: 1 if optional operations need it. */
   private readonly neededByOptional: Uint8Array;
   private readonly writers: Int32Array;
-  /** How many of each optional class have taken effect, and how many of all that there were not. */
+  /** The number of uses of each optional class. `repeats` counts uses beyond the available operations. */
   private readonly used: number[];
   private repeats = 0;
   /** Operations lifted, in order. */
   private readonly trail: number[] = [];
   private value = absent;
-  /** The last in order of call that was lifted; -1: none. */
+  /** The highest index, in call order, of a lifted operation; -1 if none. */
   private highest = -1;
   private readonly frames: Frame[] = [];
   private readonly visited: VisitedConfigurations;
-  /** Where the search came furthest: how many had taken effect, the value then, and what had to come next. */
+  /** The deepest point reached: the number of linearized operations, the value, and the next return time. */
   private furthest = -1;
   private furthestValue = absent;
   private furthestReturn = 0;
@@ -143,9 +147,9 @@ class Search {
   }
 
   /**
-   * Completes the configuration of the top frame: all that only looks at the value it has now takes effect.
-   * Moving such a step forward changes no value and only takes away what others must wait for. Returns
-   * whether the configuration is new.
+   * Completes the top frame's configuration by linearizing all available reads of the current value. Doing so
+   * early is safe: it changes no value and only unblocks other operations. Returns whether the configuration
+   * is new.
    */
   private arrive(): boolean {
     const frame = this.topFrame();
@@ -169,14 +173,14 @@ class Search {
     return this.visited.add(this.value, this.highest, pending, used);
   }
 
-  /** Either what had to come next could not, or the value could not be left because of somebody later. */
+  /** The search was blocked either by the next return, or by a later read of the current value. */
   private stuckUntil(): number {
     if (this.furthestValue === absent) return this.furthestReturn;
     const finders = this.register.definite.filter(({ needs }) => needs === this.furthestValue);
     return finders.reduce((latest, { ret }) => Math.max(latest, ret), this.furthestReturn);
   }
 
-  /** Takes the next choice of the top frame, which makes a new frame. False when there is none left. */
+  /** Takes the top frame's next choice and pushes a new frame. Returns false if no choice is left. */
   private advance(): boolean {
     const frame = this.topFrame();
     let node = frame.cursor;
@@ -206,13 +210,13 @@ class Search {
     return false;
   }
 
-  /** Whether an optional write can help anybody: one that must, or one that may find its value. */
+  /** Whether a remaining operation, definite or optional, needs the value of an optional write. */
   private isUseful(writes: number): boolean {
     if (writes === this.value) return false;
     return this.needed[writes] !== 0 || this.neededByOptional[writes] !== 0;
   }
 
-  /** `own`: 1 for an operation of the list, which counts among those that need its value. */
+  /** `own` is 1 for a listed operation, which is itself counted in `needed`. */
   private canChoose(needs: number, writes: number, own: 0 | 1): boolean {
     if (needs !== nothing && needs !== this.value) return false;
     if (writes === nothing) return false;
@@ -244,14 +248,14 @@ class Search {
   }
 
   /**
-   * What nobody looks at takes effect right before the blind write that comes next. Wherever an order has it
-   * later, it can be moved here: what followed it there up to the next write needed no value.
+   * Linearizes never-read writes right before the next blind write. Any valid order can move them here,
+   * because nothing reads between them and the write that follows.
    */
   private liftBlanks(except: number): void {
     this.liftWhere(nothing, this.register.blank, except);
   }
 
-  /** Lifts what needs and writes just this and can take effect, also what can only because of that. */
+  /** Lifts every candidate with exactly these `needs` and `writes`, including those that this unblocks. */
   private liftWhere(needs: number, writes: number, except: number): void {
     let before = 0;
     for (;;) {
@@ -259,7 +263,7 @@ class Search {
       if (node === 0 || node > this.count) return;
       const operation = node - 1;
       const isOne = this.needs[operation] === needs && this.writes[operation] === writes;
-      // A lifted node's own links are of the past; the one before it leads on.
+      // A lifted node's links are stale, so continue from its predecessor.
       if (isOne && operation !== except) this.lift(operation);
       else before = node;
     }
@@ -332,24 +336,25 @@ class Search {
   }
 }
 
-/** One configuration on the way; `cursor` and `choice` say which choices in it were taken already. */
+/** One configuration on the search path. `cursor` and `choice` record which choices have been tried. */
 interface Frame {
   readonly value: number;
   highest: number;
-  /** Of the trail before the choice that led here. */
+  /** The trail's length before the choice that led here. */
   readonly trailLength: number;
   /** The optional class chosen to get here, or -1. */
   readonly optionalClass: number;
-  /** More of that class than there were. */
+  /** The choice used the class more often than it has operations. */
   readonly isRepeat: boolean;
   /**
-   * Chosen to get here was an optional one, and nobody has found its value yet: whoever is next must. The
-   * other choices were there before that one, with fewer used, so this configuration may count as any other.
+   * The choice was an optional write that is still unread, so the next operation must read it. The other
+   * choices were available before that write with fewer uses, so this configuration can be memoized like any
+   * other.
    */
   isUnseen: boolean;
-  /** Node of the list from which to look on. */
+  /** The next list node to try. */
   cursor: number;
-  /** Optional class from which to look on. */
+  /** The next optional class to try. */
   choice: number;
 }
 

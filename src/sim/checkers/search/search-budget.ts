@@ -1,25 +1,24 @@
-// How much a search may cost before it gives up. Counted in steps and configurations, so that the same
-// history has the same verdict on every machine; a caller that would rather have an answer soon can pass a
-// clock as well. Pure: it never looks at a clock of its own.
+// Limits the cost of a linearizability search. Counting steps and configurations gives the same result on
+// every machine. A caller can also pass a clock to set a time limit; this file never reads one itself.
 
 export interface SearchLimits {
-  /** Operations and counts looked at; some ten millions a second. Default 200,000,000; 1 or more. */
+  /** The maximum number of search steps; tens of millions run per second. Default 200,000,000; at least 1. */
   readonly stepsMax?: number;
   /**
-   * Configurations kept in memory, some 100 bytes each; a larger one counts as several. Default 1,000,000; 1
-   * or more.
+   * The maximum number of configurations in memory, about 100 bytes each; larger ones count as several.
+   * Default 1,000,000; at least 1.
    */
   readonly configurationsMax?: number;
-  /** Gives up after this time, in milliseconds, by `nowMs`. Default: never. */
+  /** A time limit in milliseconds, measured by `nowMs`. Default: none. */
   readonly budgetMs?: number;
-  /** The clock for `budgetMs`; without one there is no bound in time. */
+  /** The clock for `budgetMs`, in milliseconds. Required if `budgetMs` is set. */
   readonly nowMs?: () => number;
 }
 
 const stepsMaxDefault = 200_000_000;
 const configurationsMaxDefault = 1_000_000;
 const bytesPerConfiguration = 100;
-/** Steps between two looks at the clock. */
+/** Steps between two clock reads. */
 const stepsPerLook = 65_536;
 
 export class SearchBudget {
@@ -38,7 +37,7 @@ export class SearchBudget {
     this.nextLook = this.stepsLeft - stepsPerLook;
   }
 
-  /** Why to give up; `undefined` while there is something left. */
+  /** The reason to give up; `undefined` while budget remains. */
   get exhausted(): string | undefined {
     if (this.stepsLeft <= 0) return `gave up after ${this.limits.stepsMax ?? stepsMaxDefault} steps`;
     if (this.configurationsLeft <= 0) {
@@ -55,17 +54,17 @@ export class SearchBudget {
     this.stepsLeft -= count;
   }
 
-  /** A configuration comes into memory; `bytes`: what it takes. */
+  /** Charges for a stored configuration of the given size. */
   remember(bytes: number): void {
     this.configurationsLeft -= Math.ceil(bytes / bytesPerConfiguration);
   }
 
-  /** A configuration is not in memory any more. */
+  /** Refunds a discarded configuration. */
   forget(bytes: number): void {
     this.configurationsLeft += Math.ceil(bytes / bytesPerConfiguration);
   }
 
-  /** The configurations of a finished search are not in memory any more. */
+  /** Refunds all configurations of a finished search. */
   forgetConfigurations(): void {
     this.configurationsLeft = this.limits.configurationsMax ?? configurationsMaxDefault;
   }

@@ -1,28 +1,29 @@
-// From a history that no order explains to the few operations that already prove it. What an operation says
-// has two sides that can be dropped each for itself: what it found (a get, a cas) and what it wrote (a put, a
-// delete, a cas). Dropping must never make up a violation, so not every part may go:
-// - What was found may always go. An order that explains all answers explains fewer, too.
-// - What was written may go only where nobody who stays can have found it. Let r stay and have found the
-//   value that w wrote. Then w may go if r returned before w was called; or if some w' stays that certainly
-//   happened, was called after w returned and returned before r was called: in every order w' stands between
-//   them. In both cases w is not what r found, so whatever order explains the whole explains the part.
-// Hence if the part has no order, the whole has none. The search for a small part is delta debugging: remove
-// halves, quarters, ... and keep what still has no order.
-// Source: A. Zeller, R. Hildebrandt, "Simplifying and Isolating Failure-Inducing Input" (2002).
+// Reduces a non-linearizable history to a small counterexample.
+//
+// Each operation has a read side (get, cas) and a write side (put, delete, cas) that can be dropped
+// separately. Dropping must never create a violation:
+// - A read can always be dropped: an order that explains all responses also explains fewer.
+// - A write w can be dropped only if no remaining read r of its value can have observed it. That holds if r
+//   returned before w was called, or if a remaining definite write was called after w returned and returned
+//   before r was called, and so separates them in every order.
+//
+// So if the subset is not linearizable, neither is the whole. The reduction is delta debugging: remove
+// halves, then quarters and so on, and keep each subset that still fails. Source: A. Zeller, R. Hildebrandt,
+// "Simplifying and Isolating Failure-Inducing Input" (2002).
 
 import { searchLinearization } from './linearization-search.js';
 import { nothing, prune, type Register, type RegisterOperation } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
 
-/** One operation of the proof; `needs` or `writes` is `nothing` where that side is not part of it. */
+/** One operation of the counterexample. `needs` or `writes` is `nothing` if that side was dropped. */
 export type Evidence = RegisterOperation;
 
-/** Two per operation of the register: 2i what it found, 2i + 1 what it wrote. */
+/** Side 2i is the read of operation i, and side 2i + 1 is its write. */
 type Side = number;
 
 /**
- * A part of a register without an order that has none either, by call; smaller ones of the same kind do have
- * one, as far as `budget` reached. `until`: the hint of the search.
+ * Returns a non-linearizable subset of a non-linearizable register, sorted by call time and as small as
+ * `budget` allows. `until` is the search's hint.
  */
 export function smallestViolation(
   register: Register,
@@ -37,7 +38,7 @@ class Reduction {
   private readonly valueCount: number;
   private readonly budget: SearchBudget;
   private readonly writersOf = new Map<number, Writers>();
-  /** Proven to have no order; ascending. */
+  /** The smallest set of sides proven non-linearizable so far, ascending. */
   private kept: readonly Side[];
 
   constructor({ operations, valueCount }: Register, budget: SearchBudget) {
@@ -66,7 +67,7 @@ class Reduction {
         const start = Math.max(0, end - size);
         this.tryPart([...this.kept.slice(0, start), ...this.kept.slice(end)]);
       }
-      // One by one, again and again, until nothing more can go.
+      // At size 1, repeat until no side can be removed.
       if (size > 1) size = Math.ceil(size / 2);
       else if (this.kept.length === lengthBefore) break;
     }
@@ -74,8 +75,8 @@ class Reduction {
   }
 
   /**
-   * A search costs the more the longer the history, and the contradiction is mostly within a short while
-   * around the moment at which the search could not go on; so that is what is tried first.
+   * Tries windows around the time at which the search got stuck. The contradiction is usually there, and
+   * short histories are cheaper to search.
    */
   private shorten(until: number): void {
     const all = this.kept;
@@ -88,8 +89,8 @@ class Reduction {
   }
 
   /**
-   * Without those who found a value that nothing in the part covers: every write of it since the beginning
-   * would have to stay with them.
+   * Drops reads that no write in the subset precedes. Keeping one would require every earlier write of its
+   * value.
    */
   private withoutOldNeeds(part: readonly Side[]): Side[] {
     const covers = new Covers(this.operations, part);
@@ -99,7 +100,7 @@ class Reduction {
     });
   }
 
-  /** Goes on with the part, and what must stay with it, if that is less than before and has no order. */
+  /** Adopts the subset and its required writes if the result is smaller and still not linearizable. */
   private tryPart(part: readonly Side[]): boolean {
     if (this.budget.exhausted !== undefined) return false;
     const closed = this.close(part);
@@ -112,7 +113,7 @@ class Reduction {
     return true;
   }
 
-  /** The sides and every write that one of those who found something may have found. */
+  /** Adds every write that one of the subset's reads may have observed. */
   private close(part: readonly Side[]): Side[] {
     const closed = new Set(part);
     const covers = new Covers(this.operations, part);
@@ -132,15 +133,15 @@ class Reduction {
   }
 }
 
-/** All writes of one value, by call. */
+/** All writes of one value, sorted by call time. */
 class Writers {
-  /** Of those that may take effect at any time. */
+  /** The indexes of optional writes, which may take effect at any time. */
   private readonly openPlaces: number[] = [];
   private readonly open: RegisterOperation[] = [];
-  /** Of the others. */
+  /** The indexes of definite writes. */
   private readonly places: number[] = [];
   private readonly operations: RegisterOperation[] = [];
-  /** The latest return among those up to the same place. */
+  /** The running maximum of the return times in `operations`. */
   private readonly latestReturns: number[] = [];
 
   add(place: number, operation: RegisterOperation): void {
@@ -154,12 +155,12 @@ class Writers {
     this.operations.push(operation);
   }
 
-  /** The open ones that were called until `end`. */
+  /** Visits the optional writes called at or before `end`. */
   openUntil(end: number, see: (place: number) => void): void {
     for (let i = countUpTo(this.open, end) - 1; i >= 0; i--) see(this.openPlaces[i] ?? 0);
   }
 
-  /** Those that were called until `end` and did not return before `start`. */
+  /** Visits the definite writes called at or before `end` that did not return before `start`. */
   within(start: number, end: number, see: (place: number) => void): void {
     let i = countUpTo(this.operations, end) - 1;
     for (; i >= 0 && (this.latestReturns[i] ?? 0) >= start; i--) {
@@ -168,7 +169,7 @@ class Writers {
   }
 }
 
-/** How many were called until `end`; the list is sorted by call. */
+/** Counts the operations called at or before `end`. The list is sorted by call time. */
 function countUpTo(operations: readonly RegisterOperation[], end: number): number {
   let low = 0;
   let high = operations.length;
@@ -180,10 +181,10 @@ function countUpTo(operations: readonly RegisterOperation[], end: number): numbe
   return low;
 }
 
-/** The writes that stay and certainly happened, for the question which of them stand before a moment. */
+/** Indexes the subset's definite writes by return time. */
 class Covers {
   private readonly returns: number[] = [];
-  /** Of all that returned up to the same place, the latest call. */
+  /** The running maximum of the call times, in the order of `returns`. */
   private readonly calls: number[] = [];
 
   constructor(operations: readonly RegisterOperation[], part: readonly Side[]) {
@@ -200,7 +201,10 @@ class Covers {
     }
   }
 
-  /** The latest call of a write that returned before `time`. What returned before that call is covered. */
+  /**
+   * The latest call time of a write that returned before `time`. Writes that returned before that call are
+   * overwritten.
+   */
   latestCallBefore(time: number): number {
     let low = 0;
     let high = this.returns.length;
@@ -219,7 +223,7 @@ function evidenceOf(operations: readonly RegisterOperation[], sides: readonly Si
     const operation = operations[side >>> 1] as RegisterOperation;
     const isFound = side % 2 === 0;
     if (!isFound && sides[position - 1] === side - 1) {
-      // The side before it made the entry.
+      // The operation's read side already added an entry.
       evidence[evidence.length - 1] = operation;
     } else {
       evidence.push({ ...operation, ...(isFound ? { writes: nothing } : { needs: nothing }) });

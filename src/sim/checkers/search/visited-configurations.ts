@@ -1,22 +1,22 @@
-// What the search for an order has seen: a configuration that is reached again leads nowhere new, which is
-// what keeps the search from trying every order. Forgetting one costs time and never a verdict, so there is
-// a bound wherever many would have to be compared; what comparing costs is charged like any other step.
+// Memoizes the configurations that the linearizability search has visited, so that it need not try every
+// order. Forgetting one costs time but never changes the result, so expensive comparisons are bounded and
+// charged to the budget.
 
 import type { SearchBudget } from './search-budget.js';
 
-/** More of them are seldom worth what comparing costs. */
+/** Keeping more count vectors is rarely worth the cost of comparing them. */
 const usedCountsMax = 1_000;
 
-/** To look at so many counts, one after the other, takes as long as to look at an operation. */
+/** Comparing this many counts takes about as long as one search step. */
 const countsPerStep = 4;
 
-/** Arguments of one call are kept on the stack. */
+/** Spread arguments live on the stack, so their number is limited. */
 const spreadMax = 10_000;
 
 /**
- * Configurations seen, exactly: the value, the last operation that took effect, and those called before it
- * that have not. The latter are all concurrent, so a configuration takes a few bytes however long the history
- * is. Of the optional classes the fewer were used, the more can still come.
+ * An exact set of configurations. Each is the value, the last linearized operation, and the earlier calls
+ * that are still pending. Pending operations are all concurrent, so a configuration takes a few bytes however
+ * long the history is. A visit that used fewer optional operations dominates one that used more.
  */
 export class VisitedConfigurations {
   private readonly budget: SearchBudget;
@@ -29,7 +29,7 @@ export class VisitedConfigurations {
     this.isWide = isWide;
   }
 
-  /** False when nothing can be reached from here that was not reached before. */
+  /** Returns false if an earlier visit already covers everything reachable from this configuration. */
   add(value: number, highest: number, pending: readonly number[], used: readonly number[]): boolean {
     const numbers = [value, highest + 1, ...pending];
     const name = numbers.length > spreadMax ? numbers.join() : this.pack(numbers);
@@ -53,25 +53,25 @@ export class VisitedConfigurations {
 }
 
 /**
- * How often each optional class was used when one configuration was reached: of all times those that used no
- * more than another did of none. Not more than a few, because each new one is compared with all: what finds
- * no room is not remembered, so that it may be looked at again, but is never taken for seen.
+ * The non-dominated vectors of optional-class use counts with which one configuration was reached. Their
+ * number is bounded, because each new vector is compared with all of them. A vector that does not fit is not
+ * stored, so it may be explored again but is never wrongly skipped.
  */
 class UsedCounts {
-  /** Of a class each, one time after the other. */
+  /** The vectors, concatenated; each has one count per class. */
   private readonly counts: number[] = [];
   private readonly classes: number;
   private readonly bytes: number;
   private readonly budget: SearchBudget;
 
-  /** `nameBytes`: of the configuration's name. */
+  /** `nameBytes` is the size of the configuration's key. */
   constructor(classes: number, nameBytes: number, budget: SearchBudget) {
     this.classes = classes;
     this.bytes = nameBytes + 8 * classes;
     this.budget = budget;
   }
 
-  /** False when the same configuration was reached before with no more of any class. */
+  /** Returns false if an earlier visit used no more of any class. */
   add(used: readonly number[]): boolean {
     const { counts, classes, budget } = this;
     let start = 0;
@@ -87,7 +87,10 @@ class UsedCounts {
     return true;
   }
 
-  /** How the counts at `start` are: no more of any class than `used`, else no fewer of any, or neither. */
+  /**
+   * Compares the vector at `start` with `used`: no count is higher, some are higher and none lower, or
+   * neither.
+   */
   private compare(start: number, used: readonly number[]): 'no more' | 'more' | 'neither' {
     let hasMore = false;
     let hasFewer = false;
@@ -102,7 +105,7 @@ class UsedCounts {
     return hasFewer ? 'neither' : 'more';
   }
 
-  /** The last ones take the place of those at `start`. */
+  /** Removes the vector at `start` by moving the last one there. */
   private drop(start: number): void {
     const { counts, classes } = this;
     const last = counts.length - classes;

@@ -1,36 +1,36 @@
-// Counters that are incremented by one: each increment counts once, also where its answer was lost and the
-// request was sent again. So a number that is read lies between the increments that were acknowledged before
-// and all that may have taken place, and no two increments make the same number.
+// Checks counters that transactions increment by one. Each increment counts once, even if it was retried. A
+// value that is read must therefore lie between the number of increments already acknowledged and the number
+// that may have happened, and no two increments may produce the same value.
 
 import type { HistoryOperation } from '../../history/file.js';
 import { checkRealTimeOrder, type Placed } from '../clients/real-time.js';
 import type { Findings } from '../findings.js';
 import { quote } from './evidence.js';
 
-/** An answer that tells a number. */
+/** A response that reports a counter's value. */
 interface Told {
   readonly operation: HistoryOperation;
-  /** Before the transaction. */
+  /** The value before the transaction. */
   readonly before: number;
-  /** Increments of its own. */
+  /** The number of increments in the transaction. */
   readonly own: number;
 }
 
 interface CounterEvidence {
   readonly key: string;
-  /** One for each increment that may have taken place, when it was called. */
+  /** The call time of each increment that may have happened. */
   readonly calls: number[];
-  /** One for each that was acknowledged, when it returned. */
+  /** The return time of each acknowledged increment. */
   readonly returns: number[];
   readonly told: Told[];
 }
 
-/** Judges the steps `increment` and `number`. */
+/** Checks the steps `increment` and `number`. */
 export function checkCounters(operations: readonly HistoryOperation[], findings: Findings): void {
   for (const { key, calls, returns, told } of evidenceOf(operations)) {
     for (const { operation, before, own } of told) {
       const least = countBelow(returns, operation.call);
-      // Times are whole: what was called at its return may have been first.
+      // Times are integers, and an increment called at the return time may have come first.
       const most = countBelow(calls, (operation.ret ?? Infinity) + 1) - own;
       const name = `the counter ${quote(key)} was ${before}`;
       if (before < least) {
@@ -76,7 +76,7 @@ function evidenceOf(operations: readonly HistoryOperation[]): CounterEvidence[] 
   return [...counters.values()];
 }
 
-/** Every number is made by one increment at most. */
+/** Checks that at most one increment produced each value. */
 function checkOnce(key: string, told: readonly Told[], findings: Findings): void {
   const makers = new Map<number, HistoryOperation>();
   for (const { operation, before, own } of told) {
@@ -94,7 +94,7 @@ function placedOf({ operation, before, own }: Told): Placed<HistoryOperation> {
   return { operation, called, returned: ret ?? Infinity, revision: before + own, isWrite: own > 0 };
 }
 
-/** How many of the ascending times are before this one. */
+/** Counts the times before `time` in an ascending list. */
 function countBelow(times: readonly number[], time: number): number {
   let low = 0;
   let high = times.length;

@@ -1,14 +1,14 @@
-// Which transactions must have come before which others, and a circle of them, in which no order has room.
-// Besides what they read and wrote there is real time: what returned before another was called comes before
-// it. Time and space grow with the number of dependencies. Source: Kingsbury and Alvaro, "Elle: Inferring
-// Isolation Anomalies from Experimental Observations".
+// A dependency graph of transactions, in which a cycle proves that no serial order exists. Edges come from
+// reads, writes and real time (a transaction precedes those called after it returned). Time and space grow
+// with the number of dependencies. Source: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from
+// Experimental Observations".
 
 import { defined } from '../../../base/assert.js';
 import type { HistoryOperation } from '../../history/file.js';
 
 /**
- * `ww`: the second wrote after the first; `wr`: it read what the first wrote; `rw`: it wrote what the first
- * would have read if it had come later.
+ * `ww`: the second transaction wrote after the first. `wr`: it read the first one's write. `rw`: the first
+ * one's read missed its write.
  */
 export type DependencyKind = 'ww' | 'wr' | 'rw' | 'realTime';
 
@@ -16,11 +16,11 @@ export interface Dependency {
   readonly kind: DependencyKind;
   readonly from: HistoryOperation;
   readonly to: HistoryOperation;
-  /** Why, in words that end with the second one: `read the list "x" before "b" was appended by`. */
+  /** A phrase that links the two transactions, such as `read the list "x" before "b" was appended by`. */
   readonly why: string;
 }
 
-/** A cycle is named by the weakest kinds that make one, which say most about what is wrong. */
+/** Cycles are sought with the fewest edge kinds first, which gives the most specific anomaly. */
 const levels: readonly (readonly DependencyKind[])[] = [
   ['ww'],
   ['ww', 'wr'],
@@ -28,7 +28,7 @@ const levels: readonly (readonly DependencyKind[])[] = [
   ['ww', 'wr', 'rw', 'realTime'],
 ];
 
-/** So many transactions of a tangle are tried as the beginning of its shortest cycle. */
+/** The maximum number of start nodes tried when looking for the shortest cycle. */
 const beginningsMax = 100;
 
 export class DependencyGraph {
@@ -36,7 +36,7 @@ export class DependencyGraph {
   private readonly operations: HistoryOperation[] = [];
   private readonly dependencies: Dependency[][] = [];
 
-  /** The number of a transaction, which is taken in if it is new. */
+  /** Returns the transaction's node number, adding it if it is new. */
   private add(operation: HistoryOperation): number {
     const known = this.numbers.get(operation);
     if (known !== undefined) return known;
@@ -53,7 +53,7 @@ export class DependencyGraph {
     this.dependencies[number]?.push({ kind, from, to, why });
   }
 
-  /** A short cycle, each dependency beginning where the one before ends; `undefined`: there is an order. */
+  /** Returns a short cycle as consecutive edges, or `undefined` if the graph is acyclic. */
   findCycle(): Dependency[] | undefined {
     for (const kinds of levels) {
       const cycle = this.shortestCycle(kinds);
@@ -62,7 +62,7 @@ export class DependencyGraph {
     return undefined;
   }
 
-  /** Of dependencies of these kinds. */
+  /** Uses only edges of the given kinds. */
   private shortestCycle(kinds: readonly DependencyKind[]): Dependency[] | undefined {
     const successors = this.dependencies.map((ofOne) =>
       ofOne.filter(({ kind }) => kinds.includes(kind)).map(({ to }) => this.add(to)),
@@ -95,12 +95,12 @@ export class DependencyGraph {
   }
 
   /**
-   * The moments at which transactions returned, in order, as further members of the graph: so that not every
-   * pair of transactions needs a dependency of its own.
+   * Adds the return times as a chain of extra nodes, so that real-time order does not need an edge for every
+   * pair of transactions.
    */
   private addMoments(successors: number[][]): void {
     const returned = [...this.operations.entries()]
-      // What is unknown may take effect later than it returned.
+      // A transaction with an unknown outcome may take effect after it returned.
       .flatMap(([number, { ret, out }]) => (ret === null || out.st !== 'ok' ? [] : [{ number, ret }]))
       .sort((a, b) => a.ret - b.ret);
     const first = successors.length;
@@ -117,7 +117,7 @@ export class DependencyGraph {
   }
 }
 
-/** Takes out, again and again, what nothing leads to: it is in no cycle. */
+/** Repeatedly removes nodes without incoming edges, which cannot be in a cycle. */
 function peel(successors: readonly (readonly number[])[], isLeft: boolean[]): void {
   const incoming = new Int32Array(successors.length);
   const left = [...successors.keys()].filter((one) => isLeft[one]);
@@ -138,7 +138,7 @@ function reversed(successors: readonly (readonly number[])[]): number[][] {
   return predecessors;
 }
 
-/** The transactions of a shortest cycle through the first; moments have the numbers from `count` on. */
+/** The transactions of a shortest cycle through `start`. Nodes from `count` on are return times. */
 function cycleFrom(
   start: number,
   successors: readonly (readonly number[])[],
@@ -153,7 +153,7 @@ function cycleFrom(
         if (to === start) return wayTo(from, start, cameFrom).filter((one) => one < count);
         if (isLeft[to] !== true || cameFrom.has(to)) continue;
         cameFrom.set(to, from);
-        // Moments make a cycle no longer.
+        // Time nodes do not add to a cycle's length.
         (to < count ? next : reached).push(to);
       }
     }

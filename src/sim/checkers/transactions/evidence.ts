@@ -1,11 +1,11 @@
-// What the checkers of transactions share: who wrote an element, and how it is named in their messages.
+// Helpers shared by the transaction checkers: recording each element's writer, and quoting it in messages.
 
 import { KvorumError } from '../../../base/errors.js';
 import type { HistoryOperation } from '../../history/file.js';
 
 /**
- * Notes who wrote an element of a list or a set. Throws INVALID_ARGUMENT where it has another writer: nobody
- * could tell whose it was that is found.
+ * Records the writer of a list or set element. Throws INVALID_ARGUMENT for a second writer, because reads of
+ * the element would be ambiguous.
  */
 export function noteWriter(
   writers: Map<string, HistoryOperation>,

@@ -1,8 +1,7 @@
-// Strict serializability of transactions that append to lists and read them: there is one order of all, which
-// respects real time, in which every read is right. Elements are unique, so a list tells in which order they
-// were written, and from that follows which transaction must have come before which (dependencies.ts). Must
-// not need to know how the store works, nor try orders: histories may be long. What is read of a list again
-// and again costs its length each time.
+// Checks strict serializability of transactions that append to lists and read them. Elements are unique, so a
+// list reveals the order of its appends, and that gives the dependencies between transactions
+// (dependencies.ts). The checker treats the store as a black box and does not enumerate orders, so it handles
+// long histories. Each read costs time proportional to the list's length.
 
 import type { HistoryOperation } from '../../history/file.js';
 import type { Findings } from '../findings.js';
@@ -16,12 +15,12 @@ interface ListRead {
 
 interface ListEvidence {
   readonly key: string;
-  /** By element. */
+  /** The writer of each element. */
   readonly appends: Map<string, HistoryOperation>;
   readonly reads: ListRead[];
 }
 
-/** Judges the steps `append` and `list`. */
+/** Checks the steps `append` and `list`. */
 export function checkListAppend(operations: readonly HistoryOperation[], findings: Findings): void {
   const graph = new DependencyGraph();
   for (const evidence of evidenceOf(operations, findings)) {
@@ -57,7 +56,10 @@ function evidenceOf(operations: readonly HistoryOperation[], findings: Findings)
   return [...lists.values()];
 }
 
-/** The longest list that was read, which all others begin; `undefined` when one was told of wrongly. */
+/**
+ * Returns the longest list read, of which every other read must be a prefix; `undefined` if a read is
+ * invalid.
+ */
 function orderOf({ key, appends, reads }: ListEvidence, findings: Findings): readonly string[] | undefined {
   const before = findings.list.length;
   const byLength = [...reads].sort((a, b) => b.elements.length - a.elements.length);
@@ -75,7 +77,7 @@ function orderOf({ key, appends, reads }: ListEvidence, findings: Findings): rea
   return findings.list.length === before ? longest.elements : undefined;
 }
 
-/** Each element is there once, and somebody may have appended it. */
+/** Checks that each element occurs once and has a writer that did not fail. */
 function areSound(
   { operation, elements }: ListRead,
   key: string,
@@ -119,7 +121,7 @@ function addDependencies(
   addUnread(graph, evidence, new Set(order), last, findings);
 }
 
-/** Acknowledged elements that nobody read: lost, or appended after all that was read. */
+/** An acknowledged element that was never read is either lost or was appended after every read. */
 function addUnread(
   graph: DependencyGraph,
   { key, appends }: ListEvidence,
@@ -152,7 +154,7 @@ function tellCycle(cycle: readonly Dependency[], findings: Findings): void {
   findings.add('strictSerializability', reason, ...cycle.map(({ from }) => from));
 }
 
-/** The name that Adya gave it; `realTime`: only the clock shows that there is no order. */
+/** Adya's name for the anomaly, with the suffix `-realTime` if the cycle needs a real-time edge. */
 function anomalyOf(kinds: readonly Dependency['kind'][]): string {
   const missed = kinds.filter((kind) => kind === 'rw').length;
   const ofReads = missed === 1 ? 'G-single' : 'G2';

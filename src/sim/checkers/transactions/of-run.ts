@@ -1,5 +1,5 @@
-// The transactions of a run of the simulator as a history file would have them, and after them one that reads
-// everything, in the store's own history: what was acknowledged is there in the end.
+// Converts a simulated run's transactions to a history and checks it. A final transaction that reads
+// everything from the store's history is appended, to verify that no acknowledged write was lost.
 
 import type { Outcome } from '../../../base/errors.js';
 import type { HistoryOperation, HistoryStatus } from '../../history/file.js';
@@ -44,7 +44,7 @@ function asHistory({ client, call, calledUs, returnedUs, result }: OperationReco
     return [told(result?.kind === 'failed' ? statuses[result.outcome] : 'unknown', call.steps)];
   }
   const read = told('ok', result.steps);
-  // What it read is right also where it wrote nothing.
+  // Its reads must be correct even if a conflict prevented its writes.
   return result.code === 'OK' ? [read] : [told('fail', call.steps), read];
 }
 

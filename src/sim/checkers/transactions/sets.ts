@@ -1,6 +1,6 @@
-// Sets that only grow: every member that was acknowledged is there from then on, none that surely failed ever
-// is, and one of unknown outcome may be, but does not go again. Reads that are right see ever more, so the
-// sizes of what they saw say in which order they were.
+// Checks grow-only sets. An acknowledged member is present from then on, a failed one never is, and one with
+// an unknown outcome stays once it has been seen. Sets only grow, so the sizes of correct reads give their
+// order.
 
 import type { HistoryOperation } from '../../history/file.js';
 import { checkRealTimeOrder, type Placed } from '../clients/real-time.js';
@@ -9,18 +9,18 @@ import { noteWriter, quote } from './evidence.js';
 
 interface SetRead {
   readonly operation: HistoryOperation;
-  /** With what the transaction itself added. */
+  /** Includes the transaction's own additions. */
   readonly members: ReadonlySet<string>;
 }
 
 interface SetEvidence {
   readonly key: string;
-  /** By member. */
+  /** The writer of each member. */
   readonly adds: Map<string, HistoryOperation>;
   readonly reads: SetRead[];
 }
 
-/** Judges the steps `add` and `set`. */
+/** Checks the steps `add` and `set`. */
 export function checkSets(operations: readonly HistoryOperation[], findings: Findings): void {
   for (const evidence of evidenceOf(operations, findings)) {
     const before = findings.list.length;
@@ -60,7 +60,7 @@ function evidenceOf(operations: readonly HistoryOperation[], findings: Findings)
   return [...sets.values()];
 }
 
-/** Each was added by one that did not fail. */
+/** Checks that each member has a writer that did not fail. */
 function checkMembers({ operation, members }: SetRead, { key, adds }: SetEvidence, findings: Findings): void {
   for (const member of members) {
     const writer = adds.get(member);
@@ -74,7 +74,7 @@ function checkMembers({ operation, members }: SetRead, { key, adds }: SetEvidenc
 
 function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void {
   const bySize = [...reads].sort((a, b) => a.members.size - b.members.size);
-  /** By member, how many there were in the first read that had it. */
+  /** For each member, the size of the smallest read that contains it. */
   const sizes = new Map<string, number>();
   for (const [i, { operation, members }] of bySize.entries()) {
     const smaller = bySize[i - 1];
@@ -99,8 +99,8 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
       findings.add('tornTransaction', `what it added to ${quote(key)} was not there at once`, operation);
     }
     sizeOf.set(operation, size);
-    // Before the first read that had it, and after the one before that. Of several between the two nobody
-    // knows the order.
+    // The add goes between the first read that contains it and the previous read. The order of several adds
+    // in that gap is unknown.
     if (size < Infinity || operation.out.st === 'ok') placed.push(placedAt(operation, size - 0.5));
   }
   checkRealTimeOrder(placed, (behind, returnedBefore) => {
@@ -116,7 +116,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
 
 function placedAt(operation: HistoryOperation, revision: number): Placed<HistoryOperation> {
   const { call: called, ret, out } = operation;
-  // What is unknown may take effect later than it returned.
+  // A transaction with an unknown outcome may take effect after it returned.
   const returned = ret === null || out.st !== 'ok' ? Infinity : ret;
   return { operation, called, returned, revision, isWrite: false };
 }

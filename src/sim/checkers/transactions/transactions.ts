@@ -1,5 +1,5 @@
-// Transactions judged by what they wrote and were told, with values and times alone, so that the history can
-// be that of any store.
+// Checks histories of transactions on lists, sets and counters. Only values and times are used, so the
+// history may come from any store.
 
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
@@ -8,9 +8,9 @@ import { checkListAppend } from './list-append.js';
 import { checkSets } from './sets.js';
 
 /**
- * Whether there is one order of all transactions, each between its call and its return, in which every list,
- * set and number that was read is right. Operations without `steps` are not judged. Throws INVALID_ARGUMENT
- * where an element was written twice.
+ * Checks for one order of all transactions, each between its call and its return, that explains every read of
+ * a list, set or counter. Operations without `steps` are skipped. Throws INVALID_ARGUMENT if an element was
+ * written twice.
  */
 export function checkTransactions(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();

@@ -1,6 +1,6 @@
-// A shape in which members come and go: one to five nodes grow and shrink again, are replaced, also under
-// their own names while the old process is still there, moved, lost for good, and asked for twice; whatever
-// else goes wrong in a run does so meanwhile. Whoever is a member in the end must come to rest.
+// The membership churn scenario. A cluster of one to five nodes grows and shrinks while other faults occur.
+// Nodes are moved, lost and replaced (also under the same name while the old process still runs), and some
+// requests are duplicated. The final members must converge.
 
 import type { Prng } from '../../../base/prng.js';
 import { membersMax } from '../../../server/config/members.js';
@@ -11,17 +11,17 @@ import type { MachinePlan, Plan } from '../plan.js';
 
 type ChurnShape = Partial<Plan> & { readonly faults: readonly Fault[] };
 
-/** There is a cluster. */
+/** The cluster has bootstrapped by this time. */
 const formedMs = 2_000;
-/** What is asked for last is done, or not, when everything heals. */
+/** No change is requested this close to the end of the safety phase. */
 const lastMs = 1_500;
 
-/** What is damaged is drawn here: only one of those who form the cluster. */
+/** Excludes corruption, which this scenario generates itself for one founding member. */
 const otherFamilies = familyNames.filter(
   (name) => !['rot', 'storeRot', 'wipe', 'birth', 'rollback'].includes(name),
 );
 
-/** Whom a fault can be about. */
+/** The machines that a fault can target. */
 interface Crew {
   readonly founders: number;
   /** Names of all machines, spare ones last. */
@@ -54,12 +54,12 @@ export function churn(random: Prng, plan: Plan): ChurnShape {
     machines: changed?.machines ?? founders,
     spares: changed?.spares ?? spares,
     faults: faults.sort((a, b) => a.atMs - b.atMs),
-    // Who joins needs a snapshot.
+    // With a short log, a joining node needs a snapshot.
     knobs: isCut ? { ...plan.knobs, snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 } : plan.knobs,
   };
 }
 
-/** From what there is to all, two by two, and down to one, the leader among those who go. */
+/** Adds every spare machine, then removes members, sometimes the leader, until one is left. */
 function growAndShrink(random: Prng, { founders, names }: Crew, safetyMs: number): MemberFault[] {
   const stepMs = (safetyMs - formedMs - lastMs) / (2 * names.length);
   let atMs = formedMs;
@@ -74,7 +74,7 @@ function growAndShrink(random: Prng, { founders, names }: Crew, safetyMs: number
   return [...joins, ...leaves];
 }
 
-/** One request after the other, some of them at once, some twice. */
+/** Generates random membership requests, some concurrent and some duplicated. */
 function anything(random: Prng, crew: Crew, safetyMs: number, hasLosses: boolean): MemberFault[] {
   const faults: MemberFault[] = [];
   const meanGapMs = random.pick([300, 1_000, 2_500]);
@@ -101,7 +101,7 @@ function request(random: Prng, crew: Crew, atMs: number): MemberFault {
 }
 
 function join(random: Prng, { founders, names }: Crew, atMs: number): Join {
-  // Seldom one of those who form the cluster: it must have been removed.
+  // Rarely pick a founding machine, which can join only after its removal.
   const node = random.integer(random.chance(0.3) ? 0 : founders, names.length - 1);
   const replaces = random.integer(0, names.length - 1);
   const isNamesake = random.chance(0.4);
@@ -115,8 +115,8 @@ function join(random: Prng, { founders, names }: Crew, atMs: number): Join {
 }
 
 /**
- * One machine's disk is damaged now and then, and mostly it is away for so long that the members are others
- * when it asks them for help. Who refills itself waits for every voter, so that none may be lost besides.
+ * Corrupts one machine's disk up to three times, usually keeping it down until the membership has changed. A
+ * repair waits for every voter, so this is never combined with the loss of a machine.
  */
 function damage(random: Prng, { founders }: Crew, safetyMs: number): Fault[] {
   const node = random.integer(0, founders - 1);
@@ -128,7 +128,7 @@ function damage(random: Prng, { founders }: Crew, safetyMs: number): Fault[] {
   });
 }
 
-/** A machine is gone, and a node with its name begins on the same one, or on another one. */
+/** Destroys a machine, and replaces it with a node of the same name on the same or another machine. */
 function loss(random: Prng, { founders, names }: Crew, atMs: number): MemberFault[] {
   const lost = random.integer(0, names.length - 1);
   const node = random.chance(0.5) ? lost : random.integer(founders, names.length - 1);
@@ -139,7 +139,7 @@ function loss(random: Prng, { founders, names }: Crew, atMs: number): MemberFaul
   ];
 }
 
-/** Members begin with an older version, are renewed while others join, and the cluster is to be raised. */
+/** Starts members on the old version, upgrades them while others join, and requests a format upgrade. */
 function withVersions(
   random: Prng,
   founders: readonly MachinePlan[],

@@ -1,6 +1,5 @@
-// Shapes in which members do not hold the same any more: by disks that have forgotten what was committed with
-// them, so that a majority goes on without it, or by a state that is not what its entries make of it. What is
-// promised then stands in ../README.md.
+// Scenarios in which replicas diverge: a disk rollback makes a majority lose committed entries, or a member's
+// state no longer matches its log. ../README.md lists the guarantees that remain.
 
 import type { Prng } from '../../../base/prng.js';
 import { crown } from '../dramas.js';
@@ -10,13 +9,13 @@ import { isolate } from '../topologies.js';
 
 type HistoryShape = Partial<Plan> & { readonly faults: readonly Fault[] };
 
-/** Nothing is sent as a snapshot but to who is supplied anew. */
+/** Keeps the whole log, so that only a member being rebuilt needs a snapshot. */
 const longLog: Partial<Knobs> = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
 
 /**
- * Writes are committed by a leader with one other member, or with both. Then the leader is alone for a while,
- * and the disks of those who helped it become what they were before: the others elect a leader that lacks
- * what was acknowledged, go on, and meet the one that has it.
+ * The leader commits writes with one or both followers. It is then isolated, and those followers' disks are
+ * rolled back. They elect a leader that lacks acknowledged writes, continue, and finally reconnect to the old
+ * leader.
  */
 export function lostHistory(random: Prng, plan: Plan): HistoryShape {
   const machines = plan.machines.slice(0, 3);
@@ -45,13 +44,14 @@ export function lostHistory(random: Prng, plan: Plan): HistoryShape {
       { kind: 'cut', atMs: backAtMs - 2, untilMs, refuses: true, ways: isolate(names[leader] ?? '', names) },
     ],
     core: { nodes: [...others].sort(), others: [{ node: leader, state: 'sick' }] },
-    // What was removed of a history that is gone cannot be told from what is missing in the one that is left.
+    // No compaction: the checker could not distinguish records compacted from the lost history from records
+    // missing in the surviving one.
     clients: plan.clients.map(({ compactsEveryMs: _never, ...client }) => client),
     ...calmWorld(plan),
   };
 }
 
-/** One member after the other has a state that differs from that of the rest, and from its entries. */
+/** Twice alters one member's state, so that it matches neither its log nor its peers. */
 export function otherStates(random: Prng, plan: Plan): HistoryShape {
   const node = random.integer(0, plan.machines.length - 1);
   const faults = [5_000, 12_000].map((atMs): Fault => {

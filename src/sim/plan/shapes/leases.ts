@@ -1,6 +1,6 @@
-// A leader with a lease is followed by another one while clients go on reading from it: in every way in which
-// the lease could be taken for longer than it is. Its readers reach nobody else, so that they do not hear of
-// the next leader before it does.
+// The leader lease scenario. A leader is replaced while a client keeps reading from it, in each of the ways
+// in which it could overestimate its lease. That client can reach no other node, so it does not learn of the
+// new leader first.
 
 import type { Prng } from '../../../base/prng.js';
 import { crown } from '../dramas.js';
@@ -9,17 +9,17 @@ import type { ClientPlan, Plan, PlannedOperation } from '../plan.js';
 import { ordinaryReplication } from '../timings.js';
 import { bothWays, waysBetween } from '../topologies.js';
 
-/** Who leads, and who does not, by position and by name. */
+/** The roles and times of one round. */
 interface Scene {
   readonly atMs: number;
-  /** Until then the leader is alone. */
+  /** The end of the leader's isolation. */
   readonly untilMs: number;
   readonly leader: number;
   readonly others: readonly [number, number];
   readonly names: readonly string[];
-  /** Who writes to the leader: while nobody does, the logs are alike. */
+  /** The clients that write. While they are cut off, all logs stay equal. */
   readonly writers: readonly string[];
-  /** From the leader to the others, and back. */
+  /** The routes from the leader to the followers; `back` has the reverse routes. */
   readonly out: readonly Way[];
   readonly back: readonly Way[];
 }
@@ -30,22 +30,25 @@ const times = {
   electionTimeoutMsMax: 450,
   diskHungMs: 1_500,
 };
-/** Nobody needs a snapshot. */
+/** Keeps the whole log, so that no member needs a snapshot. */
 const longLog = { snapshotLogEntriesMax: 100_000, snapshotLogBytesMax: 268_435_456 };
 const safetyMs = 20_000;
 const firstSceneMs = 2_000;
-/** Links that were cut are open again by the next one. */
+/** Long enough for cut links to reconnect before the next round. */
 const sceneMs = 3_500;
-/** The others sleep until they have forgotten the leader before, and hear first who asks for their votes. */
+/**
+ * The followers are paused long enough to forget the previous leader, and see the vote request first when
+ * they resume.
+ */
 const crowningMs = 700;
 const aloneMs = 1_500;
 
-/** Of a drawn plan, with three machines or more, its first three and its clients are left. */
+/** Applies the scenario to a plan with at least three machines, keeping its first three and its clients. */
 export function leases(random: Prng, drawn: Plan): Plan {
   const { core, watchers, ...plan } = drawn;
   void [core, watchers];
   const machines = plan.machines.slice(0, 3);
-  // Always the same one: who leads already would be deposed by the sleep of the others.
+  // Always the same node, because pausing the others would depose a different leader.
   const leader = random.integer(0, 2);
   const clients = plan.clients.map(({ name }): ClientPlan => {
     return { name, consistency: { kind: 'leaderLease' }, concurrency: 50, timeoutMs: 3_000 };
@@ -58,7 +61,7 @@ export function leases(random: Prng, drawn: Plan): Plan {
     const ofOthers = scene.out.map(([, other]) => other);
     faults.push(
       ...crown(3, leader, beginMs, crowningMs),
-      // What waits for a sleeper would be in its log before it is asked for its vote.
+      // Entries queued for a paused follower would reach its log before the vote request.
       withoutWriters(scene, beginMs - 50, beginMs + crowningMs + 50),
       { kind: 'cut', atMs: scene.atMs - 20, untilMs: scene.untilMs, ways: waysBetween([reader], ofOthers) },
       ...random.pick(scenes)(random, scene),
@@ -106,7 +109,7 @@ function suddenlyAlone(random: Prng, scene: Scene): Fault[] {
   return [alone(scene, scene.atMs, random.chance(0.5))];
 }
 
-/** What the others acknowledged arrives when they have waited nearly long enough to elect another one. */
+/** The followers' acknowledgements arrive just before their election timeouts expire. */
 function answeredLate(random: Prng, scene: Scene): Fault[] {
   const { atMs, untilMs, out, back } = scene;
   const arrivesMs = atMs + random.integer(200, 350);
@@ -117,18 +120,21 @@ function answeredLate(random: Prng, scene: Scene): Fault[] {
   ];
 }
 
-/** It is asked to stop, and does not hear that somebody has taken over. */
+/** The leader shuts down gracefully, and never hears that its successor has taken over. */
 function handsOver(random: Prng, scene: Scene): Fault[] {
   const { atMs, untilMs, leader, back } = scene;
   return [
     withoutWriters(scene, atMs - 50, untilMs),
     { kind: 'restart', atMs, node: leader, downMs: 10 },
-    // All logs are alike by then, and it knows.
+    // By then the leader knows that all logs are equal.
     { kind: 'cut', atMs: atMs - random.integer(0, 20), untilMs, ways: back },
   ];
 }
 
-/** Who has heard the leader last begins anew, and is asked by the other one, who has long missed it. */
+/**
+ * The follower that last heard from the leader restarts, and gets a vote request from the other one, which
+ * has timed out.
+ */
 function helperRestarts(random: Prng, scene: Scene): Fault[] {
   const { atMs, untilMs, leader, others, names } = scene;
   const [helper, candidate] = others;
@@ -142,7 +148,7 @@ function helperRestarts(random: Prng, scene: Scene): Fault[] {
   ];
 }
 
-/** Its machine is suspended as far as its monotonic clock is concerned. */
+/** The leader's monotonic clock freezes, as during a system suspend. */
 function clockStands(random: Prng, scene: Scene): Fault[] {
   const { atMs, leader } = scene;
   return [
@@ -151,7 +157,9 @@ function clockStands(random: Prng, scene: Scene): Fault[] {
   ];
 }
 
-/** What a read needs is committed by the others, and reaches the state here when somebody else leads. */
+/**
+ * The followers commit an entry that a read needs, and the leader applies it only after it has been replaced.
+ */
 function slowToAnswer(random: Prng, scene: Scene): Fault[] {
   const { atMs, leader } = scene;
   const forMs = random.integer(600, 1_200);
@@ -169,7 +177,7 @@ function alone({ untilMs, out, back }: Scene, atMs: number, refuses: boolean): F
   return { kind: 'cut', atMs, untilMs, refuses, ways: [...out, ...back] };
 }
 
-/** The first client reads, the others write as well. */
+/** The first client only reads; the others also write. */
 function readsAllTheTime(random: Prng, clients: readonly ClientPlan[]): PlannedOperation[] {
   const operations = clients.flatMap((_, client) => {
     const everyMs = client === 0 ? 15 : 60;

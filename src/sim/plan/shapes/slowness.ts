@@ -1,23 +1,22 @@
-// Shapes of worlds that are slow and not broken, at the production timing: disks whose syncs take seconds,
-// members half a second apart, machines that get the processor in bursts, and two members that are left when
-// the leader is killed while their disks stall. Each says what it asks of the cluster meanwhile
-// (`Plan.steady`): one leader, and writes that go on. Must never ask for more than the product promises.
+// Scenarios that are slow but not broken, with production timing: syncs that take seconds, round trips of
+// half a second, CPU starvation, and a leader killed while the remaining disks stall. Each sets `Plan.steady`
+// to require a stable leader and continuing writes, and must not require more than kvorum guarantees.
 
 import type { Prng } from '../../../base/prng.js';
 import { theLeader, type Fault } from '../faults.js';
 import type { Knobs, Plan, PlannedOperation, Steadiness } from '../plan.js';
 import { ordinaryReplication } from '../timings.js';
 
-/** What such a shape makes of a plan. */
+/** The plan fields that these scenarios override. */
 type SlowShape = Pick<Plan, 'safetyMs' | 'faults' | 'knobs' | 'operations' | 'clients' | 'steady'> &
   Partial<Plan>;
 
 const safetyMs = 60_000;
-/** A cluster with syncs of seconds has formed and elected by then. */
+/** By this time even a cluster with very slow syncs has bootstrapped and elected a leader. */
 const formedMs = 30_000;
 const killMs = 38_000;
 
-/** Every sync takes long, on every machine; in half of the runs the leader is killed as well. */
+/** Every sync on every machine is slow. In half of the runs the leader is also killed. */
 export function slowDisks(random: Prng, plan: Plan): SlowShape {
   const syncMs = random.pick([200, 1_000, 2_400]);
   const disk = { ...plan.disk, syncUsMin: syncMs * 1_000, syncUsMean: syncMs * 20 };
@@ -30,7 +29,7 @@ export function farAway(random: Prng, plan: Plan): SlowShape {
   return { ...slowWorld(random, plan, 8_000), conditions };
 }
 
-/** All machines get the processor for moments only, and find expired timers before what has arrived. */
+/** All machines get CPU time only in short bursts, and usually see expired timers before pending messages. */
 export function starved(random: Prng, plan: Plan): SlowShape {
   const fromMs = 8_000;
   const restMsMax = random.pick([200, 400, 700]);
@@ -49,8 +48,8 @@ export function starved(random: Prng, plan: Plan): SlowShape {
 }
 
 /**
- * The leader is killed under many writers, and the disks of the two that are left stall for seconds about
- * then, or links break and are opened again: whatever it was, soon after it is over one of them leads.
+ * The leader is killed under write load, while the other two nodes' disks stall for seconds or their links
+ * break. One of them must become leader soon after the faults end.
  */
 export function widowed(random: Prng, plan: Plan): SlowShape {
   const atMs = 12_000;
@@ -81,7 +80,7 @@ export function widowed(random: Prng, plan: Plan): SlowShape {
 
 const calm = { loss: 0, duplication: 0, reordering: 0 };
 
-/** `silenceMsMax`: without the kill. */
+/** `silenceMsMax` is the limit without the kill; it is doubled if the leader is killed. */
 function slowWorld(random: Prng, plan: Plan, silenceMsMax: number): SlowShape {
   const isKilled = random.chance(0.5);
   const faults = isKilled ? [killOf(killMs, 15_000)] : [];
@@ -123,6 +122,7 @@ function killOf(atMs: number, downMs: number): Fault {
 function atProductionTiming(knobs: Knobs): Knobs {
   const { heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs, ...rest } = knobs;
   void [heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax, diskHungMs];
-  // What a round trip or a sync brings along must not be one entry: that would be the knobs' slowness.
+  // Use default batch sizes. One entry per round trip or sync would measure the settings, not the
+  // environment.
   return { ...rest, ...ordinaryReplication };
 }

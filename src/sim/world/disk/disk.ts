@@ -1,7 +1,7 @@
-// The disk of one virtual machine. It outlives the processes that use it; each process gets its own handle.
-// Work takes virtual time, a write reaches the page cache when it completes, a sync covers what was complete
-// when it was asked for. A process that dies leaves the page cache as it is; a power cut leaves the durable
-// image and, of the rest, what fate keeps. Faults are set from outside by the plan.
+// The disk of a virtual machine. It outlives processes, each of which gets its own handle. Operations take
+// virtual time: a write reaches the page cache when it completes, and a sync covers the writes completed
+// before it was called. A process crash keeps the page cache. A power loss keeps durable data and a random
+// part of the rest.
 
 import type { Disk, DiskFile, Done } from '../../../base/env.js';
 import { concatBytes } from '../../../base/bytes.js';
@@ -12,18 +12,18 @@ import { diskError, type EntryFate, VirtualFolders } from './folders.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 export interface DiskTimes {
-  /** Microseconds: the least, and the mean of the exponential part on top. */
+  /** Latencies in microseconds: a minimum, plus an exponentially distributed part with this mean. */
   readonly writeUsMin: number;
   readonly writeUsMean: number;
   readonly syncUsMin: number;
   readonly syncUsMean: number;
-  /** The smallest piece that is written whole. Default 512. */
+  /** The sector size: the unit of atomic writes. Default 512. */
   readonly unitBytes?: number;
-  /** Whether a crash may leave a part of a piece all the same. Default false. */
+  /** Whether a crash may leave a sector partly written. Default false. */
   readonly tearsUnits?: boolean;
 }
 
-/** How a machine goes down. `kill`: the process only; the page cache stays. */
+/** How a machine goes down. `kill` ends only the process, so the page cache survives. */
 export type DiskCrash =
   | { readonly kind: 'kill' }
   | { readonly kind: 'power'; readonly unsynced: UnsyncedFate; readonly entries: EntryFate };
@@ -31,11 +31,11 @@ export type DiskCrash =
 interface WriteUnderWay {
   readonly file: VirtualFile;
   readonly offset: number;
-  /** Taken only when the write is over: a writer that changes them meanwhile spoils its own file. */
+  /** Copied only when the write completes, so a writer that reuses the buffers early corrupts its file. */
   readonly parts: readonly Uint8Array[];
 }
 
-/** However slow or stuck: what is asked for before the healing is done soon after. */
+/** Caps the latency of a slow disk, so that operations started before healing complete soon after it. */
 export const largestDelayUs = 3_000_000;
 
 export class VirtualDisk {
@@ -50,17 +50,15 @@ export class VirtualDisk {
   stuckUntilUs = 0;
   /** Fault: the next sync fails with EIO, and its data never reaches the disk. */
   failNextSync = false;
-  /** Fault: the next write fails with EIO, and none or the first part of it is written. */
+  /** Fault: the next write fails with EIO after writing nothing, or only its first part. */
   failNextWrite: 'none' | 'part' | undefined;
   /** Fault: the next read fails with EIO. */
   failNextRead = false;
-  /** Fault: with this chance an operation takes so much longer. */
+  /** Fault: with probability `chance`, an operation takes `spikeUs` longer. */
   spikes: { readonly chance: number; readonly spikeUs: number } | undefined;
   /** Size of the file system in bytes. */
   capacityBytes = Number.POSITIVE_INFINITY;
-  /**
-   * Called before each operation with an effect; the world uses it to crash a process between two of them.
-   */
+  /** Called before each mutating operation, so that the simulator can crash a process between two of them. */
   onEffect: () => void = () => undefined;
 
   constructor(scheduler: Scheduler, seed: number, name: string, times: DiskTimes) {
@@ -75,7 +73,7 @@ export class VirtualDisk {
     return new ProcessDisk(this, process);
   }
 
-  /** The process that used the disk is gone, in the given way. */
+  /** Applies the effects of a process kill or power loss. */
   crash(crash: DiskCrash): void {
     for (const { file, offset, parts } of this.writesUnderWay) {
       if (crash.kind === 'kill') file.writePart(offset, concatBytes(parts), this.dice);
@@ -97,7 +95,7 @@ export class VirtualDisk {
     return Math.max(0, this.capacityBytes - this.usedBytes());
   }
 
-  /** Damage: nothing is left. Only while no process runs. */
+  /** Fault: erases the disk. Call only while no process runs. */
   wipe(): void {
     this.folders = this.newFolders();
   }
@@ -107,14 +105,14 @@ export class VirtualDisk {
     return this.folders.copy();
   }
 
-  /** Damage: the disk is what it was when the copy was made. Only while no process runs. */
+  /** Fault: rolls the disk back to the copy. Call only while no process runs. */
   restore(copy: VirtualFolders): void {
     this.folders = copy.copy();
   }
 
   /**
-   * Throws `DISK` when the write would make the file grow beyond what is free, or when the fault for the
-   * next write is set, which it clears. What fits, or was written before the fault, is there.
+   * Throws `DISK` if the write exceeds the free space or `failNextWrite` is set, which it clears. The part
+   * that fits, or that precedes the failure, is written.
    */
   checkWrite(file: VirtualFile, path: string, offset: number, parts: readonly Uint8Array[]): void {
     const fault = this.failNextWrite;
@@ -131,14 +129,14 @@ export class VirtualDisk {
     throw diskError('ENOSPC', 'write', path);
   }
 
-  /** Throws `DISK` when the fault for the next read is set, and clears it. */
+  /** Throws `DISK` if `failNextRead` is set, and clears it. */
   checkRead(path: string): void {
     if (!this.failNextRead) return;
     this.failNextRead = false;
     throw diskError('EIO', 'read', path);
   }
 
-  /** Makes the writes before the mark durable, or throws `DISK` when the fault for the next sync is set. */
+  /** Makes the writes before `mark` durable, or throws `DISK` if `failNextSync` is set. */
   sync(file: VirtualFile, path: string, mark: number): void {
     if (this.failNextSync) {
       this.failNextSync = false;
@@ -148,7 +146,7 @@ export class VirtualDisk {
     file.syncUpTo(mark);
   }
 
-  /** Remembers a write until `finish` is called, so that a crash meanwhile can tear it. */
+  /** Tracks a write until the returned function is called, so that a crash in between can tear it. */
   beginWrite(file: VirtualFile, offset: number, parts: readonly Uint8Array[]): () => void {
     const write: WriteUnderWay = { file, offset, parts };
     this.writesUnderWay.add(write);
@@ -158,7 +156,7 @@ export class VirtualDisk {
     };
   }
 
-  /** Runs `action` for `process` when an operation of the given sort is over. */
+  /** Runs `action` in `process` after the latency of this kind of operation. */
   later(sort: 'read' | 'write' | 'sync', process: VirtualProcess, action: () => void): void {
     const { writeUsMin, writeUsMean, syncUsMin, syncUsMean } = this.times;
     const [min, mean] = sort === 'sync' ? [syncUsMin, syncUsMean] : [writeUsMin, writeUsMean];
@@ -176,7 +174,7 @@ export class VirtualDisk {
   }
 }
 
-/** The calls of one process. Once it has no effect any more, changes fail and nothing completes. */
+/** One process's handle to the disk. After the process crashes, changes fail and nothing completes. */
 class ProcessDisk implements Disk {
   private readonly disk: VirtualDisk;
   private readonly process: VirtualProcess;

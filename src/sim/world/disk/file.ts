@@ -1,29 +1,30 @@
-// The contents of one file in the virtual disk: what programs read now (page cache) and what a power cut
-// leaves. Only a sync moves bytes from the one to the other. A write is not atomic: each unit survives or not
-// by itself, and of several writes to one unit any prefix may have reached the disk; where a disk tears
-// units, a part of the last one may. A length that grew may survive without the bytes. Damage, which no crash
-// does, is at the end.
+// One file on the virtual disk, with its page cache contents and its durable contents. Only a sync makes
+// writes durable.
+//
+// Writes are not atomic. On power loss each sector independently keeps any prefix of the writes to it, and on
+// disks that tear sectors the last write may be partial. A size increase may survive without its data. The
+// file also supports injected corruption.
 
 import { assertNever } from '../../../base/assert.js';
 import type { Dice } from '../dice.js';
 
-/** The smallest piece that a disk writes whole, unless it says otherwise. */
+/** The default sector size: the unit of atomic writes. */
 export const diskUnitBytes = 512;
 
-/** How the disk under a file writes. */
+/** The write atomicity of the disk. */
 export interface UnitRules {
-  /** The smallest piece that is written whole; a multiple of 512. */
+  /** The sector size, a multiple of 512. */
   readonly unitBytes: number;
-  /** Whether the last piece may be written in part all the same. */
+  /** Whether the last sector may be partly written. */
   readonly tearsUnits: boolean;
 }
 
 export const ordinaryUnits: UnitRules = { unitBytes: diskUnitBytes, tearsUnits: false };
 
-/** Syncs whose bytes are too new to be damaged. */
+/** Data from this many most recent syncs is never corrupted. */
 const newestKept = 3;
 
-/** What survives of writes that no sync covered. */
+/** Which unsynced writes survive a power loss. */
 export type UnsyncedFate = 'none' | 'prefix' | 'subset' | 'all';
 
 interface PendingWrite {
@@ -33,9 +34,9 @@ interface PendingWrite {
 
 export class VirtualFile {
   readonly ordinal: number;
-  /** What programs see. Only the first `size` bytes count. */
+  /** The page cache contents. Only the first `size` bytes are valid. */
   private current = Buffer.alloc(0);
-  /** What is on the disk. Only the first `durableSize` bytes count. */
+  /** The durable contents. Only the first `durableSize` bytes are valid. */
   private durable = Buffer.alloc(0);
   /** Bytes. */
   size = 0;
@@ -45,7 +46,7 @@ export class VirtualFile {
   /** Writes that have left `pending` since the file was made. */
   private settled = 0;
   private readonly units: UnitRules;
-  /** Ends of the writes that were synced last, newest first; bounded. Damage stays below them. */
+  /** The offset of the last write in each recent sync, newest first. Corruption stays below them. */
   private readonly newestEnds: number[] = [];
 
   constructor(ordinal: number, units: UnitRules = ordinaryUnits) {
@@ -71,7 +72,7 @@ export class VirtualFile {
     return this.settled + this.pending.length;
   }
 
-  /** The writes before the mark, and the length they gave, are durable. */
+  /** Makes the writes before `mark` durable, including the file size that they produced. */
   syncUpTo(mark: number): void {
     const covered = this.pending.splice(0, Math.max(0, mark - this.settled));
     this.settled += covered.length;
@@ -93,8 +94,8 @@ export class VirtualFile {
   }
 
   /**
-   * The machine lost power: what was not synced meets its fate, decided by the dice.
-   * A file that grew keeps the new length only as far as a surviving unit reaches.
+   * Simulates a power loss: `fate` and random choices decide which unsynced writes survive. A file that grew
+   * normally extends only to its last surviving sector.
    */
   losePower(fate: UnsyncedFate, dice: Dice): void {
     switch (fate) {
@@ -108,7 +109,7 @@ export class VirtualFile {
         break;
       case 'subset':
         this.keepSubset(dice);
-        // The length is kept apart from the bytes: it may be there without them, which then read as zeros.
+        // The size is metadata, so it may survive without the data, which then reads as zeros.
         if (this.size > this.durableSize && dice.chance(0.3)) this.keepLength(this.size);
         break;
       default:
@@ -119,7 +120,7 @@ export class VirtualFile {
     this.size = this.durableSize;
   }
 
-  /** A write that the dying program had under way: some of its units reached the page cache. */
+  /** Applies a random prefix of a write that was in flight when its process was killed. */
   writePart(offset: number, bytes: Uint8Array, dice: Dice): void {
     const kept = dice.integer(0, bytes.length);
     if (kept > 0) this.write(offset, bytes.subarray(0, kept));
@@ -137,8 +138,7 @@ export class VirtualFile {
   }
 
   private keepSubset(dice: Dice): void {
-    // Once a unit has lost a write, the later ones to it may not be assumed lost too: each unit holds the
-    // state after any prefix of its own writes, so a unit that is cut off takes no further write.
+    // Each sector keeps a prefix of its own writes: once it has lost one, it receives no later ones.
     const cutOff = new Set<number>();
     const survival = dice.fraction();
     const { unitBytes } = this.units;
@@ -156,12 +156,12 @@ export class VirtualFile {
     }
   }
 
-  /** Bytes that were synced long ago: below here they may be damaged, and what is newer may not. */
+  /** The length of the prefix that was synced long ago. Only this part may be corrupted. */
   get oldBytes(): number {
     return this.newestEnds.length < newestKept ? 0 : Math.min(this.durableSize, ...this.newestEnds);
   }
 
-  /** Damage: one bit is another, for programs and on the disk. Only while no program has the file open. */
+  /** Fault: flips one bit in both the page cache and the durable data. Call only while the file is closed. */
   flipBit(offset: number, bit: number): void {
     for (const bytes of [this.current, this.durable]) {
       const byte = bytes[offset];
@@ -169,7 +169,7 @@ export class VirtualFile {
     }
   }
 
-  /** Damage: a write of the unit at `from` went to the unit at `to`, where it was not meant to go. */
+  /** Fault: the sector meant for offset `from` was written at offset `to` instead. */
   misdirect(from: number, to: number, length: number): void {
     for (const bytes of [this.current, this.durable]) {
       bytes.copyWithin(to, from, from + length);
@@ -201,10 +201,7 @@ export class VirtualFile {
   }
 }
 
-/**
- * The longest length up to `length` at which a write at `offset` ends on the border of a unit; 0 if there
- * is none.
- */
+/** The largest length up to `length` at which a write at `offset` ends on a sector boundary; 0 if none. */
 function unitFloor(offset: number, length: number, unitBytes: number): number {
   return Math.max(0, Math.floor((offset + length) / unitBytes) * unitBytes - offset);
 }

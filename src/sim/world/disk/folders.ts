@@ -1,13 +1,13 @@
-// The names in the virtual disk: which file a path leads to, now and after a power cut. Creating, renaming
-// and removing are durable only once the folder was synced; until then a power cut keeps a prefix or any
-// subset of them. A rename inside one folder is atomic. Paths are relative, with `/`; the root is ''.
+// The directory tree of the virtual disk. Creating, renaming and removing become durable only when the
+// directory is synced; until then a power loss keeps a prefix or any subset of those changes. A rename within
+// one directory is atomic. Paths are relative and use `/`; the root is ''.
 
 import { assertNever } from '../../../base/assert.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { Dice } from '../dice.js';
 import { ordinaryUnits, type UnitRules, VirtualFile } from './file.js';
 
-/** A file, or a folder of names. */
+/** A file or a directory. */
 type Node = VirtualFile | Folder;
 
 interface Change {
@@ -15,7 +15,7 @@ interface Change {
   readonly remove: readonly string[];
 }
 
-/** What survives of changes to names that no sync of the folder covered. */
+/** Which unsynced directory changes survive a power loss. */
 export type EntryFate = 'none' | 'prefix' | 'subset' | 'all';
 
 class Folder {
@@ -23,7 +23,7 @@ class Folder {
   readonly durable = new Map<string, Node>();
   /** Changes in `current` that are not in `durable`, oldest first. */
   private pending: Change[] = [];
-  /** Changes that have left `pending` since the folder was made. */
+  /** The number of changes that have left `pending` since the directory was created. */
   private settled = 0;
 
   change(change: Change): void {
@@ -93,7 +93,7 @@ export class VirtualFolders {
     return copy;
   }
 
-  /** The file at `path`; `undefined` if there is nothing or a folder. */
+  /** The file at `path`; `undefined` if it is missing or a directory. */
   file(path: string): VirtualFile | undefined {
     const node = this.node(path);
     return node instanceof VirtualFile ? node : undefined;
@@ -142,12 +142,12 @@ export class VirtualFolders {
     folder.change({ set: [], remove: [name] });
   }
 
-  /** A mark for `syncUpTo`: the changes to the folder so far. */
+  /** A mark for `syncUpTo` that covers all changes to the directory so far. */
   mark(directory: string): number {
     return this.folder(directory).mark();
   }
 
-  /** The changes to the folder before the mark are durable. */
+  /** Makes the directory's changes before `mark` durable. */
   syncUpTo(directory: string, mark: number): void {
     this.folder(directory).syncUpTo(mark);
   }
@@ -160,7 +160,7 @@ export class VirtualFolders {
     visit(this.root);
   }
 
-  /** Every file that some name leads to now. */
+  /** Every file that has a current or durable directory entry. */
   files(): VirtualFile[] {
     const found = new Set<VirtualFile>();
     const visit = (folder: Folder): void => {

@@ -1,7 +1,7 @@
-// The ordered store of one virtual machine: what LevelDB with one synced batch at a time promises, and no
-// more. What survives a crash is exactly the batches that were reported done, plus, by chance, the one under
-// way, with what it removes of history or without, or the beginning of its history; a batch under way may be
-// visible to reads or not. Outlives the processes that use it. Source: src/kv/store.ts.
+// A simulated ordered store (src/kv/store.ts) with exactly the guarantees of LevelDB writing one synced batch
+// at a time. It outlives the processes that use it. Completed batches survive a crash. The batch in flight
+// may be lost, survive with or without its history deletions, or leave only a prefix of its history records.
+// Reads may or may not see it.
 //
 // As in classic-level, every fetch holds a snapshot until it completes. Fetches and batches pass through the
 // real store's gates, and an assertion fails if a key is overwritten or deleted while a snapshot is open.
@@ -44,7 +44,7 @@ type Databases = Readonly<Record<'main' | 'history', VirtualDatabase>>;
 
 interface BatchUnderWay {
   readonly operations: readonly StoreOperation[];
-  /** Present once the batch is visible: what it replaced, oldest first. */
+  /** Set once the batch is visible: the values that it replaced, oldest first. */
   undo: { readonly key: ByteString; readonly value: Uint8Array | undefined }[] | undefined;
 }
 
@@ -58,7 +58,7 @@ export class VirtualStore {
   /** The highest key of history that the store has ever held. */
   private historyFrontier: ByteString = '';
   private batch: BatchUnderWay | undefined;
-  /** Present while a closing waits for the batch under way. */
+  /** Set while `close` waits for the batch in flight. */
   private onIdle: (() => void) | undefined;
   /** Fault: the next batch fails; it may have been written or not. */
   failNextBatch = false;
@@ -66,7 +66,7 @@ export class VirtualStore {
   slowness = 1;
   /** Fault: nothing completes before this moment. Microseconds of virtual time. */
   stuckUntilUs = 0;
-  /** Called before each batch; the world uses it to crash a process just before one. */
+  /** Called before each batch, so that the simulator can crash a process just before one. */
   onEffect: () => void = () => undefined;
   /** Called with each record of history that a batch removes. */
   onHistoryRemoved: (record: StoreRecord) => void = () => undefined;
@@ -88,7 +88,7 @@ export class VirtualStore {
         open();
         return this.values.get(key);
       },
-      // A scan that goes on when its store has been closed hears of it, and nobody else.
+      // A scan that continues after `close` gets an error instead of failing an assertion.
       fetchRange: (range, done) => {
         const used = [];
         if (range.start < historyPrefix || range.end > historyEnd) used.push(main);
@@ -122,7 +122,7 @@ export class VirtualStore {
     };
   }
 
-  /** The process that used the store is gone. What it had under way is in whole or not at all. */
+  /** Simulates the crash of the process that uses the store, and settles its batch in flight. */
   crash(): void {
     const batch = this.batch;
     this.batch = undefined;
@@ -130,25 +130,25 @@ export class VirtualStore {
     if (batch !== undefined) this.settle(batch);
   }
 
-  /** The dice say whether the batch was written, and if not, how much of its history. */
+  /** Decides at random whether the batch was written and, if not, how many of its history records were. */
   private settle(batch: BatchUnderWay): void {
     const roll = this.dice.fraction();
     const history = batch.operations.filter(({ key }) => key.startsWith(historyPrefix));
     if (roll < 0.5) {
       if (batch.undo === undefined) this.apply(batch);
-      // What is removed of history goes last, and at once.
+      // History deletions are written last and atomically, so they can be lost separately.
       if (roll < 0.25) this.bringBack(batch);
       return;
     }
     this.revert(batch);
-    // From nothing of it to all of it, each about as often as the rest.
+    // Keep a prefix of the history records, with each length about equally likely.
     const left = Math.floor((roll - 0.5) * 2 * (history.length + 2)) - 1;
     for (const operation of history.slice(0, Math.max(0, left))) {
       if (operation.type === 'put') this.put(operation.key, new Uint8Array(operation.value));
     }
   }
 
-  /** Fault: a bit of a value is another, silently. False when there is no such byte. */
+  /** Fault: silently flips one bit of a value. Returns false if there is no such byte. */
   flipBit(key: ByteString, offset: number, bit: number): boolean {
     const byte = this.values.get(key)?.[offset];
     if (byte === undefined) return false;
@@ -158,7 +158,7 @@ export class VirtualStore {
     return true;
   }
 
-  /** Fault: the store holds these records and no others. Only while no process runs. */
+  /** Fault: replaces the store's contents with these records. Call only while no process runs. */
   replace(records: readonly StoreRecord[]): void {
     this.values.clear();
     this.keys.length = 0;
@@ -183,7 +183,7 @@ export class VirtualStore {
     });
   }
 
-  /** Calls `action` when no batch is under way. */
+  /** Calls `action` when no batch is in flight. */
   private whenIdle(action: () => void): void {
     if (this.batch === undefined) action();
     else this.onIdle = action;
@@ -217,7 +217,7 @@ export class VirtualStore {
     });
   }
 
-  /** A batch that fails is in whole or not at all, as one under way at a crash; then the store can close. */
+  /** Completes the batch, and then a pending `close`. A failed batch is settled as after a crash. */
   private finish(batch: BatchUnderWay, done: Done): void {
     this.batch = undefined;
     const fails = this.failNextBatch;
@@ -252,7 +252,7 @@ export class VirtualStore {
     }
   }
 
-  /** The records of history that the batch has removed. */
+  /** Restores the history records that the batch deleted. */
   private bringBack({ undo = [] }: BatchUnderWay): void {
     for (const { key, value } of undo) {
       if (value !== undefined && key.startsWith(historyPrefix) && !this.values.has(key)) this.put(key, value);

@@ -1,6 +1,5 @@
-// The stores of one virtual machine, by name: what `Stores` promises, and no more. Outlives the processes
-// that use it. What a crash meets half way (a store being made or removed) is there or gone, by chance.
-// Source: src/kv/store.ts.
+// A simulated `Stores` (src/kv/store.ts): the named stores of one virtual machine, which outlive its
+// processes. A store that is being created or removed during a crash may or may not exist afterwards.
 
 import { assert } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
@@ -12,7 +11,7 @@ import type { Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
 import { VirtualStore, type StoreTimes } from './store.js';
 
-/** A record of history that compaction has made superfluous, and when it was removed. */
+/** A history record removed by compaction, with the time of its removal. */
 export interface RemovedRecord extends StoreRecord {
   readonly atUs: number;
 }
@@ -25,15 +24,15 @@ export class VirtualStores {
   private readonly dice: Dice;
   private readonly stores = new Map<string, VirtualStore>();
   private readonly open = new Set<string>();
-  /** Stores that will not open any more. */
+  /** The stores that fail to open. */
   private readonly damaged = new Set<string>();
-  /** Being removed by the process that runs. */
+  /** The stores that the current process is removing. */
   private readonly leaving = new Set<string>();
   private readonly removed = new Map<ByteString, RemovedRecord>();
   private slownessNow = 1;
-  /** The fault `failNextBatch` came while no store was open. */
+  /** Whether `failNextBatch` was set while no store was open. */
   private failsNextOpened = false;
-  /** Called before each effect; the world uses it to crash a process just before one. */
+  /** Called before each mutating operation, so that the simulator can crash a process just before one. */
   onEffect: () => void = () => undefined;
 
   constructor(scheduler: Scheduler, seed: number, name: string, times: StoreTimes) {
@@ -84,17 +83,19 @@ export class VirtualStores {
     return this.stores.get(name)?.records() ?? [];
   }
 
-  /** What was ever removed of history, each place as it was the last time. */
+  /** All history records ever removed, with the latest removal for each key. */
   removedHistory(): Iterable<RemovedRecord> {
     return this.removed.values();
   }
 
-  /** Fault: the store does not open any more. Only while no process runs. */
+  /** Fault: makes the store fail to open. Call only while no process runs. */
   damage(name: string): void {
     if (this.stores.has(name)) this.damaged.add(name);
   }
 
-  /** Fault: a bit of a value in the store is another. Only while no process runs. False: no such byte. */
+  /**
+   * Fault: flips one bit of a value. Returns false if there is no such byte. Call only while no process runs.
+   */
   flipBit(name: string, key: ByteString, offset: number, bit: number): boolean {
     return this.stores.get(name)?.flipBit(key, offset, bit) ?? false;
   }
@@ -104,18 +105,18 @@ export class VirtualStores {
     return new Map(this.names().map((name) => [name, this.records(name)]));
   }
 
-  /** Fault: the stores are what they were when the copy was made. Only while no process runs. */
+  /** Fault: rolls the stores back to the copy. Call only while no process runs. */
   restore(copy: ReadonlyMap<string, readonly StoreRecord[]>): void {
     this.wipe();
     for (const [name, records] of copy) this.make(name).replace(records);
   }
 
-  /** Fault: no store is left. Only while no process runs. */
+  /** Fault: deletes all stores. Call only while no process runs. */
   wipe(): void {
     for (const name of this.names()) this.forget(name);
   }
 
-  /** The process that used the stores is gone. */
+  /** Simulates the crash of the process that uses the stores. */
   crash(): void {
     this.open.clear();
     for (const name of this.leaving) if (this.dice.chance(0.5)) this.forget(name);
@@ -155,7 +156,7 @@ export class VirtualStores {
   }
 
   private make(name: string): VirtualStore {
-    // The first store keeps the stream of random numbers that it had when it was the only one.
+    // The first store's random stream is named after the machine alone. Renaming it would change every seed.
     const stream = name === 'db' ? this.name : `${this.name} ${name}`;
     const store = new VirtualStore(this.scheduler, this.seed, stream, this.times);
     store.slowness = this.slownessNow;

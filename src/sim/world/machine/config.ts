@@ -1,5 +1,5 @@
-// The production configuration with a plan's knobs turned. Must stay within what `validateNodeConfig` allows:
-// it is checked here, since the simulated node does not read a configuration file.
+// Builds a node configuration from the production defaults and a plan's `knobs`. It is validated here,
+// because a simulated node reads no configuration file.
 
 import {
   defaultNodeConfig,
@@ -9,7 +9,7 @@ import {
 } from '../../../server/config/node-config.js';
 import type { Knobs } from '../../plan/plan.js';
 
-/** `logEntriesMax`: the node's own limit. Throws `CONFIG` for knobs that no node would start with. */
+/** `logEntriesMax` is the node's own limit. Throws `CONFIG` for settings that a real node would reject. */
 export function nodeConfigOf(knobs: Knobs, logEntriesMax = knobs.snapshotLogEntriesMax): NodeConfig {
   const { raft, snapshot } = defaultNodeConfig;
   const config: NodeConfig = {
@@ -37,10 +37,10 @@ export function nodeConfigOf(knobs: Knobs, logEntriesMax = knobs.snapshotLogEntr
     store: {
       groupBytesMax: knobs.groupBytesMax,
       groupIntervalMs: knobs.groupIntervalMs,
-      // Where groups are small, keys in use do not stay in memory either.
+      // A small flush size also gives a small key cache, so that cache misses are tested.
       cacheBytesMax: knobs.groupBytesMax,
     },
-    // The least there can be: long runs lose the beginning of their history.
+    // The minimum retention, so that long runs compact their early history.
     history: { keepMs: nodeSettings.history.keepMs.min, revisionsMin: 0 },
     leaderLease: knobs.leaderLease ?? false,
     sliceMs: knobs.sliceMs,

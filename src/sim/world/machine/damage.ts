@@ -1,6 +1,6 @@
-// Damage to the disk of a machine that is down: what time, a bad cable or a careless hand does, and no crash.
-// Only bytes that were synced long before are hit: damage to the very last batch of the log cannot be told
-// from a torn write by anyone (storage/README.md), so nothing may be demanded after it.
+// Corrupts the disk of a stopped machine, as failing hardware or an operator mistake would. Only data synced
+// long ago is hit: corruption of the log's last batch is indistinguishable from a torn write
+// (storage/README.md), so nothing could be required after it.
 
 import { assertNever } from '../../../base/assert.js';
 import { appliedKey, decodeApplied, encodeApplied } from '../../../kv/records/schema.js';
@@ -11,21 +11,21 @@ import type { VirtualDisk } from '../disk/disk.js';
 import type { VirtualStores } from '../disk/stores.js';
 
 export interface DamageDone {
-  /** What was done. */
+  /** A description for the trace. */
   readonly words: string;
-  /** A record of the store that is not any more what was written. */
+  /** The store record that was corrupted, if any. */
   readonly rotten?: RottenRecord;
 }
 
 export interface RottenRecord {
   readonly written: StoreRecord;
-  /** Its bytes now. */
+  /** The corrupted value. */
   readonly isNow: Uint8Array;
 }
 
 /**
- * Does it, at `position` (0 the oldest, 1 the newest of what may be hit). `undefined`: there was nothing to
- * hit.
+ * Applies the corruption at `position` (0 is the oldest eligible data, 1 the newest). Returns `undefined` if
+ * there was nothing to corrupt.
  */
 export function damageDisk(
   damage: DamageKind,
@@ -70,7 +70,7 @@ export function damageDisk(
   }
 }
 
-/** The store says of its state what its entries never made of it, and no check of a record notices. */
+/** Changes the stored state hash so that it no longer matches the log, while every record stays valid. */
 function changeState(stores: VirtualStores): DamageDone | undefined {
   const [name] = stores.names();
   const record = name === undefined ? undefined : stores.records(name).find(({ key }) => key === appliedKey);
@@ -84,7 +84,7 @@ function changeState(stores: VirtualStores): DamageDone | undefined {
   return { words: `the state of the store ${name} is another one` };
 }
 
-/** A byte among all that may be hit. */
+/** Picks one of the bytes that may be corrupted. */
 function placeOf(disk: VirtualDisk, position: number): { file: VirtualFile; offset: number } | undefined {
   const files = disk.folders.files().filter(({ oldBytes }) => oldBytes > 0);
   const total = files.reduce((sum, { oldBytes }) => sum + oldBytes, 0);
@@ -96,7 +96,7 @@ function placeOf(disk: VirtualDisk, position: number): { file: VirtualFile; offs
   return undefined;
 }
 
-/** A bit of any record of the store: of a version, a key, a tombstone, a session, or of the store itself. */
+/** Flips a bit in any store record: a version, key, tombstone, session or the store's metadata. */
 function rotRecord(position: number, stores: VirtualStores): DamageDone | undefined {
   const [name] = stores.names();
   if (name === undefined) return undefined;

@@ -1,4 +1,4 @@
-// How the disk of a machine that runs fails for a moment, and how everything about it works again.
+// Injects a single I/O error into a running machine's disk, and clears all disk faults on healing.
 
 import { assertNever } from '../../../base/assert.js';
 import type { DiskOperation } from '../../plan/faults.js';

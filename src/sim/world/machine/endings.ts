@@ -1,5 +1,5 @@
-// Why a node may end by itself in a run: a fault of the plan has hit its disk, it has learned that it has no
-// part in the cluster, or its software is too old. Every other reason is a bug.
+// The expected reasons for a node to exit by itself: an injected disk fault, no longer being part of the
+// cluster, or software that is too old. Any other exit is a bug.
 
 import { KvorumError, type ErrorCode } from '../../../base/errors.js';
 import type { Diverged } from '../../../server/replica/divergence.js';
@@ -12,25 +12,25 @@ export type Ending =
   | `by another ${Diverged}`
   | 'by its disk';
 
-/** What befell the node, by faults of the plan. */
+/** The injected faults that have affected the node. */
 export interface Circumstances {
-  /** There are data that its software cannot read. */
+  /** The cluster has data in a format that its software cannot read. */
   readonly isTooOld: boolean;
   readonly isWiped: boolean;
   readonly isRemoved: boolean;
-  /** A record in its store is not what was written. */
+  /** A record in its store was corrupted. */
   readonly isRotten: boolean;
-  /** What it holds may contradict what the others hold. */
+  /** Its data may conflict with its peers' data. */
   readonly mayDiverge: boolean;
-  /** An orderly stop was asked of it. */
+  /** It was asked to shut down gracefully. */
   readonly isStopping: boolean;
 }
 
-/** By the code of the error; a node ends with no other one. */
+/** By error code. An exit with any other code is unexpected. */
 const endings: {
   readonly [Code in ErrorCode]?: (about: Circumstances, error: KvorumError) => Ending | undefined;
 } = {
-  // Not its fault, and not that of its disk: it stays as it is until it gets newer software.
+  // The node and its disk are fine; it stays down until it gets newer software.
   FORMAT: ({ isTooOld }) => (isTooOld ? 'by a newer format' : undefined),
   IDENTITY: ({ isWiped, isRemoved }) => {
     if (isWiped) return 'without its identity';
@@ -39,14 +39,15 @@ const endings: {
   CORRUPT: ({ isRotten }) => (isRotten ? 'by what it read' : undefined),
   DIVERGED: ({ mayDiverge }, { details }) =>
     mayDiverge ? `by another ${details['diverged'] as Diverged}` : undefined,
-  // Only faults of the plan raise these two; every other refusal of the disk is a wrong use of it.
+  // Injected faults cause only these two. Any other disk error means that the node misused the disk.
   DISK: (_about, { details: { errno } }) =>
     errno === 'EIO' || errno === 'ENOSPC' ? 'by its disk' : undefined,
-  // One that is asked to stop while its log waits for room may say so; nothing of that was acknowledged.
+  // A node may report this if it shuts down while its log waits for space. Those entries were never
+  // acknowledged.
   NO_SPACE: ({ isStopping }) => (isStopping ? 'by its disk' : undefined),
 };
 
-/** `undefined`: it should not have ended. */
+/** Classifies an exit. Returns `undefined` if it was unexpected. */
 export function endingOf(error: Error, about: Circumstances): Ending | undefined {
   return KvorumError.is(error) ? endings[error.code]?.(about, error) : undefined;
 }

@@ -1,6 +1,6 @@
-// How the node of a machine becomes a member of a cluster that is there: as `kvorum start --join` does it,
-// from its own machine, with the production parts but the promises between them. What a crash interrupts is
-// asked again by the next process, in the same words.
+// Joins a machine's node to an existing cluster, like `kvorum start --join`. It uses the production
+// components, with callbacks instead of promises. After a crash, the next process sends the same request
+// again.
 
 import type { Disk, NodeId } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
@@ -14,15 +14,15 @@ import { VirtualClientNetwork } from '../network/client-network.js';
 import type { VirtualNetwork } from '../network/network.js';
 import type { VirtualProcess } from './process.js';
 
-/** What an operator has told a machine. */
+/** The operator's arguments for a join. */
 export interface JoinOrder {
-  /** What the node is called. */
+  /** The node's name. */
   readonly name: string;
   /** As `kvorum member token` prints it. */
   readonly token: string;
   readonly isLearner: boolean;
   readonly replaces: NodeId | undefined;
-  /** Where the cluster may be found now. */
+  /** Returns the cluster's current addresses. */
   endpoints(): readonly string[];
 }
 
@@ -31,24 +31,24 @@ export interface JoiningProcess {
   readonly disk: Disk;
   readonly network: VirtualNetwork;
   readonly own: Pick<Newcomer, 'address' | 'formatLevelMax'>;
-  /** The folder is that of a member. */
+  /** Called when the data directory belongs to a member. */
   joined(folder: OwnFolder): void;
   refused(error: KvorumError): void;
-  /** The disk, most of all. */
+  /** Called for any other failure, usually of the disk. */
   failed(error: Error): void;
 }
 
-/** As the command line asks. */
+/** The same timeout as the command line uses. */
 const joinTimeoutMs = 30_000;
 
-/** Asking again would be answered in the same way. */
+/** Final rejections, which a retry would not change. */
 const verdicts: readonly KvorumError['code'][] = ['DENIED', 'CONFLICT', 'INVALID_ARGUMENT', 'FORMAT'];
 
 export function isVerdict({ code }: KvorumError): boolean {
   return verdicts.includes(code);
 }
 
-/** The process joins the cluster, unless its disk says that it has. */
+/** Joins the cluster, unless the disk shows that the node has already joined. */
 export function joinFrom(joining: JoiningProcess, order: JoinOrder): void {
   const { process, disk, joined, failed } = joining;
   const contain = (run: () => void): void => {

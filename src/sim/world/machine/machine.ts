@@ -1,6 +1,6 @@
-// One machine of the virtual cluster: its disk and store, which last, and the production node that runs on
-// them, which comes and goes. It starts the node, takes it down in the ways a plan knows, and judges how a
-// node ended by itself: a node may stop because its disk failed, never for another reason.
+// One machine of the virtual cluster: a persistent disk and store, and the production node that runs on them.
+// It starts the node, applies crashes and other faults, and reports any exit that the injected faults do not
+// explain.
 
 import type { NodeId } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
@@ -34,30 +34,30 @@ import { restoreFrom, type Founding } from './restoring.js';
 import { newerLevel, softwareOf } from './software.js';
 import { VirtualStores, type RemovedRecord } from '../disk/stores.js';
 
-/** The world around a machine. */
+/** What a machine needs from the simulation. */
 export interface MachineContext {
   readonly scheduler: Scheduler;
   readonly network: VirtualNetwork;
   readonly violations: Violations;
-  /** Who forms the cluster. */
+  /** The founding members. */
   readonly members: readonly Member[];
   readonly plan: Plan;
-  /** What streams of the nodes can be of. */
+  /** The stream topics that the nodes serve. */
   readonly topics: StreamTopics;
   readonly log: LogSink;
-  /** A process starts with software that knows levels up to this. */
+  /** Reports that a process started with support for levels up to `formatLevelMax`. */
   processStarts(machine: Machine, formatLevelMax: number): void;
-  /** Of any state or entry so far. */
+  /** The highest format level of any state or entry so far. */
   highestLevel(): number;
-  /** By a fault of the plan the machine's state is not what its entries make of it. */
+  /** Reports that an injected fault altered the machine's state. */
   stateChanged(machine: Machine): void;
-  /** By a fault of the plan entries that were committed may be gone. */
+  /** Whether an injected fault may have lost committed entries. */
   isHistoryLost(): boolean;
-  /** A cluster is about to begin with the store that a backup gave. */
+  /** Reports that a cluster is about to start from a restored store. */
   restored(store: RestoredStore): void;
-  /** Whether an entry that says so was applied somewhere. */
+  /** Whether the node's removal is committed. */
   isRemoved(nodeId: NodeId): boolean;
-  /** A node told what happens in it. */
+  /** Reports a node event. */
   event(machine: Machine, event: NodeEvent): void;
   count(name: CountName): void;
 }
@@ -65,39 +65,39 @@ export interface MachineContext {
 interface OlderDisk {
   readonly disk: VirtualFolders;
   readonly stores: ReturnType<VirtualStores['copy']>;
-  /** Term and vote of then, when it had any. */
+  /** The node's term and vote at the time of the copy. */
   readonly promises: string;
 }
 
-/** By what a node begins something that a crash may be planned into. */
+/** The event that starts each phase that a crash can target. */
 const phaseBegins: Readonly<Record<CrashPhase, NodeEventKind>> = {
   install: 'snapshotArrived',
   recovery: 'repairBegins',
-  // Of its own snapshot, at another node, which is about to put it in place.
+  // The node's own snapshot has reached a peer, which is about to install it.
   delivery: 'snapshotDelivered',
 };
 
-/** After a node stopped by itself, an operator starts it again. */
+/** The delay before a node that exited by itself is restarted. */
 const operatorDelayMs = 700;
-/** Who was removed is started again so often, by somebody who does not know it. */
+/** How often a removed node is restarted, as by an operator unaware of the removal. */
 const vainStartsMax = 2;
 
-/** Which node a process is, and whom it knows before its disk tells it more. */
+/** A process's identity, and the members that it knows before reading its disk. */
 interface Place {
   readonly nodeId: NodeId;
-  /** In its data folder. */
+  /** The name recorded in its data directory. */
   readonly name: string;
   readonly members: readonly Member[];
 }
 
 export class Machine {
   readonly name: string;
-  /** Of its node among the members; who joined from here may be called otherwise. */
+  /** Its node's member id, which may differ from `name` after a join. */
   nodeId: NodeId;
   readonly ordinal: number;
   readonly disk: VirtualDisk;
   readonly stores: VirtualStores;
-  /** Starts so far. */
+  /** The number of starts so far. */
   incarnation = 0;
   process: VirtualProcess | undefined;
   node: ServerNode | undefined;
@@ -109,38 +109,40 @@ export class Machine {
   private wallOffsetMs: number;
   private software: Software;
   private startEvent: ScheduledEvent | undefined;
-  /** A crash in the middle of an event: how many effects are still let through before it. */
+  /** For a mid-event crash, the number of effects still allowed before it. */
   private effectsLeft = 0;
-  /** An orderly stop was asked of this process. */
+  /** Whether this process was asked to shut down gracefully. */
   private isStopping = false;
   private midwayCrash: CrashFault | undefined;
-  /** A crash that waits for the node to begin something. */
+  /** A crash that waits for the node to enter a phase. */
   private phaseCrash: CrashFault | undefined;
-  /** A crash loop: the crash, and before which effect of each of the next starts it comes again. */
+  /** A crash loop: the crash, and the number of effects that each of the next starts is allowed. */
   private loop: { readonly fault: CrashFault; readonly nextStarts: number[] } | undefined;
   private olderDisk: OlderDisk | undefined;
-  /** Something other than a crash befell its disk. */
+  /** Whether its disk was corrupted or rolled back. */
   private wasDamaged = false;
-  /** … and it does not yet hold again what it had acknowledged, whether it knows that or not. */
+  /**
+   * Whether it has yet to recover acknowledged entries after corruption, even if it has not detected that.
+   */
   lacksAcknowledged = false;
-  /** What it holds may contradict what the others hold, or what it has acknowledged. */
+  /** Whether its data may conflict with its peers' data or with its own acknowledgements. */
   private mayDiverge = false;
   /** It lost its disk, and with it its identity. */
   isWiped = false;
-  /** Records that rotted in its store, as they were written; the rot shows when one is read. */
+  /** The corrupted records in its store, with their original values. Corruption is detected on read. */
   readonly rotten: RottenRecord[] = [];
-  /** It ended by itself as it must, and is not started again. */
+  /** Whether it has stopped permanently and is never restarted. */
   isGone = false;
-  /** Since it was wiped, its disk was why it ended by itself last. */
+  /** Whether its latest exit since being wiped was caused by a disk error. */
   isStoppedByDisk = false;
-  /** It was a member of a formed cluster once. */
+  /** Whether it has ever been a member of a bootstrapped cluster. */
   wasMember = false;
-  /** How its node joins, or has joined; `undefined`: it forms the cluster, or nothing runs here. */
+  /** Its join arguments; `undefined` for a founding member or an idle spare. */
   private order: JoinOrder | undefined;
   private hasJoined = false;
-  /** `undefined`: its node is none of those with which the cluster begins. */
+  /** `undefined` unless its node is a founding member. */
   private founding: Founding | undefined;
-  /** So often its node has stopped because it was removed. */
+  /** How often its node has exited because it was removed. */
   private vainStarts = 0;
 
   constructor(context: MachineContext, plan: MachinePlan, ordinal: number, address: string) {
@@ -167,24 +169,24 @@ export class Machine {
     return this.process !== undefined;
   }
 
-  /** What the node's own store holds, ascending; nothing when it is down. */
+  /** The records in the node's store, ascending; empty while it is down. */
   records(): StoreRecord[] {
     return this.node === undefined ? [] : this.stores.records(this.node.storeName);
   }
 
-  /** What its stores ever held of history that compaction has made superfluous. */
+  /** All history records that compaction has removed from its stores. */
   removedHistory(): Iterable<RemovedRecord> {
     return this.stores.removedHistory();
   }
 
-  /** `Infinity`: stays down until somebody starts it. */
+  /** Schedules a start. With `Infinity` the node stays down until it is started explicitly. */
   startIn(delayMs: number): void {
     if (this.startEvent !== undefined) this.startEvent.cancelled = true;
     if (delayMs === Infinity) return;
     this.startEvent = this.context.scheduler.schedule(delayMs * 1000, 'fault', undefined, () => this.start());
   }
 
-  /** Starts the node on what the disk and the store hold; without effect when it runs. */
+  /** Starts the node from its disk and store, unless it is already running. */
   start(): void {
     if (this.startEvent !== undefined) this.startEvent.cancelled = true;
     this.startEvent = undefined;
@@ -203,35 +205,35 @@ export class Machine {
     else if (this.founding !== undefined) this.found(process, this.founding);
   }
 
-  /** Where it is reached. */
+  /** Its current address. */
   get address(): string {
     return this.addresses[0] ?? '';
   }
 
-  /** Nothing runs here before a node joins. */
+  /** Whether the machine is idle until a node joins from it. */
   get isSpare(): boolean {
     return this.founding === undefined && this.order === undefined;
   }
 
-  /** Its node is to join, has no answer yet, and was not turned away. */
+  /** Whether its node is trying to join, and has been neither accepted nor rejected. */
   get isJoining(): boolean {
     return this.order !== undefined && !this.hasJoined && !this.isGone;
   }
 
-  /** Whether its node has a part in the cluster, or had one before it was removed. */
+  /** Whether its node is a member, or was one until its removal. */
   get isMember(): boolean {
     return this.order === undefined ? this.wasMember : this.hasJoined;
   }
 
   /**
-   * A node that belongs to no cluster begins here, with an empty disk, and joins one. False, without effect,
-   * where there is a member.
+   * Wipes the disk and starts a new node that joins the cluster. Returns false, and does nothing, if the
+   * machine hosts a member.
    */
   join(order: JoinOrder): boolean {
     if (!this.isSpare && !this.isGone && !this.context.isRemoved(this.nodeId)) return false;
     this.empty();
     this.order = order;
-    // Its certificate is for what it is called.
+    // Its certificate is issued for the node's name.
     const { plan, network } = this.context;
     const identity = { cluster: virtualCluster, kind: 'node', name: order.name } as const;
     if (plan.knobs.certificates === true) network.identities.set(this.name, identity);
@@ -240,7 +242,7 @@ export class Machine {
     return true;
   }
 
-  /** The machine is another one from here on, with an empty disk, and one of those that begin a cluster. */
+  /** Wipes the machine and makes it a founding member of a new cluster. */
   beginAgain(founding: Founding): void {
     this.empty();
     this.order = undefined;
@@ -249,7 +251,7 @@ export class Machine {
     this.startIn(0);
   }
 
-  /** Nothing is left of what was here. */
+  /** Stops the node, wipes the disk and resets the fault state. */
   private empty(): void {
     this.takeDown({ kind: 'kill' });
     damageDisk('wipe', 0, this.disk, this.stores);
@@ -262,13 +264,13 @@ export class Machine {
     this.vainStarts = 0;
   }
 
-  /** It is reached at this address as well, and its node says so from its next start on. */
+  /** Adds an address, which the node advertises from its next start. */
   moveTo(address: string): void {
     this.context.network.alsoAt(this.address, address);
     this.addresses.unshift(address);
   }
 
-  /** Everybody knows where it is: other nodes reach it at its newest address only. */
+  /** Makes the old addresses unreachable for peers, once they all know the new one. */
   leaveOldAddresses(): void {
     for (const address of this.addresses.slice(1)) this.context.network.leaveToClients(address);
   }
@@ -362,7 +364,7 @@ export class Machine {
     node.start();
   }
 
-  /** The plan's crash; one that is to come midway waits for its effect. */
+  /** Applies a crash fault, either now or when its phase and effect count are reached. */
   crash(fault: CrashFault): void {
     if (this.process === undefined) return;
     const { nextStarts } = fault;
@@ -373,12 +375,12 @@ export class Machine {
   }
 
   /**
-   * Damage that no crash does: the machine goes down, and starts on what is left of its disk. Without effect
-   * before it was a member: nothing is there yet.
+   * Stops the machine, corrupts its disk and restarts it. Does nothing before it has been a member, when it
+   * has no data.
    */
   damage({ damage, position, downMs }: DamageFault): void {
     if (!this.wasMember || this.isWiped) return;
-    // In some runs nobody tells the others, who still hear what is on its way from before.
+    // In some runs peers are not notified, and still receive the old process's messages in flight.
     this.takeDown({ kind: 'kill' }, Math.floor(position * 64) % 2 === 1);
     const done = damageDisk(damage, position, this.disk, this.stores);
     this.context.log(this.name, 'world', done?.words ?? 'there is nothing to damage', {});
@@ -397,13 +399,13 @@ export class Machine {
     this.startIn(downMs);
   }
 
-  /** Remembers what the disk holds now, for `rollBack`. */
+  /** Saves a copy of the disk for `rollBack`. */
   keepCopy(): void {
     if (!this.wasMember) return;
     this.olderDisk = { disk: this.disk.copy(), stores: this.stores.copy(), promises: this.promises };
   }
 
-  /** It has neither voted nor heard of a term since `keepCopy`: only entries can be forgotten. */
+  /** Whether its term and vote are unchanged since `keepCopy`, so that a rollback loses only entries. */
   get hasOldPromises(): boolean {
     return this.node?.raft !== undefined && this.olderDisk?.promises === this.promises;
   }
@@ -412,7 +414,7 @@ export class Machine {
     return `${this.node?.raft?.currentTerm} ${this.node?.raft?.votedFor}`;
   }
 
-  /** The machine goes down, and starts on the disk that it had at `keepCopy`. False: there is no copy. */
+  /** Restarts the machine on the disk saved by `keepCopy`. Returns false if there is no copy. */
   rollBack(downMs: number): boolean {
     const { olderDisk } = this;
     if (olderDisk === undefined || this.isWiped) return false;
@@ -428,7 +430,7 @@ export class Machine {
     return true;
   }
 
-  /** The machine goes down and does not come back. */
+  /** Takes the machine down permanently. */
   bury(): void {
     this.isGone = true;
     this.startIn(Infinity);
@@ -436,7 +438,7 @@ export class Machine {
     this.context.log(this.name, 'world', 'is down for ever', {});
   }
 
-  /** To be called after each event of the machine: completes a crash that came in the middle of it. */
+  /** Call after each event of the machine. Completes a crash that happened during the event. */
   afterEvent(): void {
     if (this.node?.raft !== undefined) {
       this.wasMember = true;
@@ -459,7 +461,7 @@ export class Machine {
     });
   }
 
-  /** The machine goes on with software that knows levels up to this. */
+  /** Restarts the machine with software that supports levels up to `formatLevelMax`. */
   replaceSoftware(formatLevelMax: number, downMs: number): void {
     this.software = softwareOf(formatLevelMax);
     this.context.log(this.name, 'world', `gets software for format level ${formatLevelMax}`, {});
@@ -467,7 +469,7 @@ export class Machine {
     else this.startIn(downMs);
   }
 
-  /** In a run in which versions meet, it is of the newest one from here on. */
+  /** In a mixed-version run, switches to the newest version. */
   private renewSoftware(): void {
     const isOld = this.plan.formatLevelMax !== undefined && this.software.formatLevelMax < newerLevel;
     if (!isOld) return;
@@ -490,12 +492,12 @@ export class Machine {
     if (this.process !== undefined) this.process.wallOffsetMs = this.wallOffsetMs;
   }
 
-  /** Each event takes so much more processor time; 0: as little as ever. */
+  /** Adds `byUs` of CPU time to each event; 0 restores the normal cost. */
   slowProcessor(byUs: number): void {
     if (this.process !== undefined) this.process.eventCostUs = this.plan.eventCostUs + byUs;
   }
 
-  /** Everything about the machine works from now on, and the node runs. */
+  /** Clears all of the machine's faults and makes sure that the node runs. */
   heal(): void {
     this.midwayCrash = undefined;
     this.phaseCrash = undefined;
@@ -537,12 +539,15 @@ export class Machine {
     if (ending === undefined)
       context.violations.add('unexpectedStop', this.name, error.stack ?? error.message);
     context.count(`stopped ${ending ?? 'by an error'}`);
-    // After a failed sync the kernel may have dropped pages that the program believes written: worst case,
+    // After a failed sync the kernel may have dropped dirty pages. Assume the worst case, that it dropped
     // all.
     this.endAfterEvent(process, ending === undefined ? 'kill' : 'power');
   }
 
-  /** For calls from inside the program: it ends with the event, and nothing more leaves it. */
+  /**
+   * Ends the process when the current event ends, and suppresses its output until then. For use within that
+   * event.
+   */
   private endAfterEvent(process: VirtualProcess, machine: 'power' | 'kill'): void {
     process.doomed = true;
     const fates = { unsynced: 'none', entries: 'all', afterEffects: 0 } as const;
@@ -550,7 +555,10 @@ export class Machine {
     this.midwayCrash = { ...fault, machine, ...fates };
   }
 
-  /** `isSilent`: its links do not break at once, as if there were no power; the disk loses nothing by it. */
+  /**
+   * With `isSilent`, peers do not see the connections close, as after a power loss. It does not affect the
+   * disk.
+   */
   private takeDown(crash: DiskCrash, isSilent = crash.kind === 'power'): void {
     const { process } = this;
     if (process === undefined) return;
@@ -574,7 +582,7 @@ export class Machine {
     this.context.event(this, event);
     if (event.kind === 'votesAgain') this.lacksAcknowledged = false;
     if (event.kind === 'damageFound' && !this.wasDamaged) {
-      // Nobody would miss what the others give back, but a crash must never cost a member its log.
+      // A repair would hide this bug, but a crash alone must never cost a member its log.
       const { message } = event.damage;
       this.context.violations.add('falseDamage', this.name, `nothing damaged its disk: ${message}`);
     }

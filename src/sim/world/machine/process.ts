@@ -1,6 +1,6 @@
-// One run of one program in the virtual world: a node between a start and a crash, or a client. Events belong
-// to a process; when it is dead they are dropped, while it is paused (SIGSTOP) they wait. Time goes on during
-// a pause: the process finds, on waking, both expired timers and waiting messages, in either order.
+// A simulated process: a node between a start and a crash, or a client. Its events are dropped once it is
+// dead, and held while it is paused (SIGSTOP). Time passes during a pause, so it resumes to both expired
+// timers and pending messages, in either order.
 
 import type { Clock, Entropy, Logger, Millis, TimerHandle, NodeTimers } from '../../../base/env.js';
 import { Prng } from '../../../base/prng.js';
@@ -22,7 +22,7 @@ export interface ProcessOptions {
   readonly clockStartMs: Millis;
   /** Wall clock minus virtual time. */
   readonly wallOffsetMs: Millis;
-  /** Processor time, in virtual microseconds: of each event, and of each look at the clock within one. */
+  /** CPU time per event and per clock read, in virtual microseconds. */
   readonly eventCostUs: number;
   readonly clockReadCostUs: number;
 }
@@ -35,16 +35,14 @@ export class VirtualProcess {
   readonly entropy: Entropy;
   /** `dead` is final: the next start is another process. */
   state: 'running' | 'paused' | 'dead' = 'running';
-  /**
-   * Crashed in the middle of an event: from here on it has no effect outside, and dies when the event ends.
-   */
+  /** Set by a mid-event crash. The process has no further external effect, and dies when the event ends. */
   doomed = false;
   wallOffsetMs: Millis;
-  /** The processor is at work until then; later events of this process wait. Virtual microseconds. */
+  /** The CPU is busy until this virtual time, so the process's next events wait. */
   busyUntilUs = 0;
-  /** Processor time of each event, virtual microseconds; faults change it. */
+  /** CPU time per event, in virtual microseconds. Faults change it. */
   eventCostUs: number;
-  /** The monotonic clock stands still from `since` to `until`, and lags behind by `lagUs` before that. */
+  /** The period in which the monotonic clock is frozen. `lagUs` is the total of earlier freezes. */
   private frozen: { readonly sinceUs: number; readonly untilUs: number } | undefined;
   private lagUs = 0;
   /** Events that came due during the pause, in order. */
@@ -81,22 +79,22 @@ export class VirtualProcess {
         if (handle !== undefined) (handle as ScheduledEvent).cancelled = true;
       },
       defer: soon,
-      // A real turn ends before anything else happens; what is right with more in between is right then too.
+      // A real tick ends before any other event. Allowing events in between only makes the test stricter.
       atTurnEnd: soon,
     };
   }
 
-  /** Whether what the process does now still reaches the outside. */
+  /** Whether the process's actions still have external effects. */
   get effective(): boolean {
     return this.state !== 'dead' && !this.doomed;
   }
 
-  /** Virtual time as far as this process has got within its event. */
+  /** Virtual time including the CPU time used so far in the current event. */
   private get localUs(): number {
     return Math.max(this.busyUntilUs, this.scheduler.nowUs);
   }
 
-  /** The same, as the monotonic clock counts it: without the times in which it stood. */
+  /** `localUs` minus the time for which the monotonic clock was frozen. */
   private get monotonicUs(): number {
     const { localUs, frozen } = this;
     if (frozen === undefined) return localUs - this.lagUs;
@@ -108,8 +106,8 @@ export class VirtualProcess {
   }
 
   /**
-   * The monotonic clock stands still for so long, and its timers with it, and goes on from where it stood;
-   * without effect while it stands. The process itself goes on.
+   * Freezes the monotonic clock and its timers for `forUs`, while the process keeps running. Does nothing if
+   * the clock is already frozen.
    */
   freezeClock(forUs: number): void {
     const nowUs = this.monotonicUs + this.lagUs;
@@ -118,7 +116,7 @@ export class VirtualProcess {
     this.scheduler.postponeTimers(this, forUs);
   }
 
-  /** An event of this process has run. */
+  /** Charges the CPU time of one event. */
   spend(): void {
     if (this.eventCostUs > 0) this.busyUntilUs = this.localUs + this.eventCostUs;
   }
@@ -131,7 +129,7 @@ export class VirtualProcess {
     if (this.state === 'running') this.state = 'paused';
   }
 
-  /** Goes on: everything that came due is delivered now, one event after the other, in the given order. */
+  /** Resumes the process and delivers the held events in the given order. */
   resume(order: ResumeOrder): void {
     if (this.state !== 'paused') return;
     this.state = 'running';

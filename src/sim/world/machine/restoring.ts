@@ -1,5 +1,5 @@
-// How a machine begins a new cluster with a backup: as `kvorum start --restore` does it, with the production
-// parts but the promises between them. What a crash interrupts begins anew with the next process.
+// Starts a new cluster from a backup, like `kvorum start --restore`. It uses the production components, with
+// callbacks instead of promises. After a crash, the next process starts the restore again.
 
 import { toHex } from '../../../base/bytes.js';
 import type { Disk } from '../../../base/env.js';
@@ -14,11 +14,11 @@ import type { Member } from '../../../wire/clients/answers.js';
 import { fieldLimits } from '../../../wire/limits.js';
 import type { VirtualProcess } from './process.js';
 
-/** What a node that begins a cluster is started with. */
+/** The start arguments of a founding member. */
 export interface Founding {
   /** The cluster file. */
   readonly members: readonly Member[];
-  /** In pieces; without one it begins when all members have met. */
+  /** The backup's chunks. Without a backup, the cluster bootstraps once all members have connected. */
   readonly backup?: readonly Uint8Array[] | undefined;
 }
 
@@ -28,18 +28,18 @@ export interface RestoringProcess {
   readonly stores: Stores;
   readonly software: Software;
   readonly own: Member;
-  /** Of the new cluster: those get everything from this node. */
+  /** The members of the new cluster, which replicate from this node. */
   readonly members: readonly Member[];
-  /** The store is there, and the node about to become a member of the new cluster. */
+  /** Called when the store is restored, before the node becomes a member of the new cluster. */
   restored(store: RestoredStore): void;
-  /** The folder is that of a member. */
+  /** Called when the data directory belongs to a member. */
   done(): void;
   failed(error: Error): void;
 }
 
 const idBytes = 16;
 
-/** Makes the folder that of the first member, unless the disk says that it is. */
+/** Initializes the data directory as the first member's, unless the disk shows that this is done. */
 export function restoreFrom(backup: readonly Uint8Array[], restoring: RestoringProcess): void {
   const { process, disk, stores, software, done, failed } = restoring;
   const { clock, timers } = process;

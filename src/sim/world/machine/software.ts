@@ -1,14 +1,14 @@
-// Versions of kvorum that meet in one run. The released software knows few format levels, so a run with
-// versions has one more: in it `delete` is a command that came with `newerLevel`, and since then commands say
-// in whose name they are sent, sessions get slots, and the deadlines of leases are in pages. An older version
-// is the production code that knows nothing above its own level; all else about the versions is the same.
+// Defines the software versions of a mixed-version run. Such a run adds an artificial format level,
+// `newerLevel`, and pretends that it introduced `delete`, principals in commands, session slots and paged
+// lease deadlines. The old version is the production code limited to the level below; the versions are
+// otherwise identical.
 
 import { commandLevels, formatLevels, thisSoftware, type Software } from '../../../kv/format-level.js';
 
-/** One above what there is. */
+/** One above the highest real format level. */
 export const newerLevel = formatLevels.max + 1;
 
-/** The software of a machine; `formatLevelMax`: in a run with versions, what it knows. */
+/** Returns a machine's software. `formatLevelMax` is set only in mixed-version runs. */
 export function softwareOf(formatLevelMax: number | undefined): Software {
   if (formatLevelMax === undefined) return thisSoftware;
   const newer = {

@@ -1,5 +1,5 @@
-// The network as one client process of the virtual world sees it: it opens links, one by one, and is told
-// when one is open or gone. Source: src/client/engine/env.ts.
+// A simulated `ClientNetwork` (src/client/engine/env.ts). It opens links for one client process, and notifies
+// it when they open or close.
 
 import type { LinkId } from '../../../base/env.js';
 import type { ClientNetwork, ClientNetworkHandler } from '../../../client/engine/env.js';
@@ -13,7 +13,7 @@ export class VirtualClientNetwork implements ClientNetwork {
   private readonly process: VirtualProcess;
   private readonly handler: () => ClientNetworkHandler;
   private readonly table = new LinkTable();
-  /** Links that are being opened; removed when the client closes them before. */
+  /** Links that are still connecting. Closing one removes it from this set. */
   private readonly opening = new Set<LinkId>();
 
   constructor(world: VirtualNetwork, process: VirtualProcess, handler: () => ClientNetworkHandler) {

@@ -1,8 +1,9 @@
-// One connection between two processes: two ordered directions, each with its own delays, its own faults and
-// its own counter, so that every fate is a hash of (seed, link, counter). In mode `tcp` a lost message breaks
-// the connection and the messages after it are lost too; in mode `datagram` messages are lost, doubled and
-// overtaken one by one while the link stands, which no WebSocket does and the consensus core must survive all
-// the same. What moves snapshots relies on the order of its link: it keeps it in both modes.
+// A simulated connection between two processes. Each direction has its own delays, faults and counter, so
+// every message's fate is a hash of (seed, link, counter).
+//
+// In `tcp` mode a lost message breaks the connection, and later messages are lost too. In `datagram` mode
+// single messages are lost, duplicated and reordered while the link stays up; WebSockets never do that, but
+// Raft must survive it. Snapshot transfer relies on ordering, so its frames stay ordered in both modes.
 
 import { linkBacklogBytes, type LinkId } from '../../../base/env.js';
 import { beginsWithSnapshot } from '../../../wire/snapshots/codec.js';
@@ -21,9 +22,9 @@ export interface Surroundings {
   readonly seed: number;
   readonly conditions: Conditions;
   wayOf(fromHost: string, toHost: string): WayState;
-  /** In this event an end hears from the other one: a message, or that it is gone. */
+  /** Reports that an end received a message or a close from the other end in this event. */
   heard(fromHost: string, byHost: string): void;
-  /** The connection has no open end any more. */
+  /** Reports that both ends of the connection are closed. */
   forget(connection: Connection): void;
 }
 
@@ -32,11 +33,11 @@ export interface Endpoint {
   readonly hostName: string;
   readonly process: VirtualProcess;
   readonly link: LinkId;
-  /** The process has neither closed it nor been told that it is closed. */
+  /** True until the process closes the link or is notified that it is closed. */
   open: boolean;
   readonly onMessage: (message: Uint8Array) => void;
   readonly onClosed: () => void;
-  /** Of a listener, for a client's link. */
+  /** Set on the server's end of a client link. */
   readonly onDrained?: () => void;
 }
 
@@ -45,37 +46,34 @@ interface Direction {
   readonly to: Endpoint;
   readonly way: WayState;
   readonly stream: number;
-  /** All that is given to it vanishes, and nobody is told. */
+  /** Whether everything sent is silently dropped. */
   silent: boolean;
-  /** Messages given to `send`. */
+  /** The number of messages passed to `send`. */
   sent: number;
   /** No message is delivered before this. Microseconds. */
   lastDeliveryUs: number;
   undeliveredBytes: number;
-  /** More was undelivered than a link has without a backlog; its end was not told yet. */
+  /** Whether the backlog threshold was exceeded and `onDrained` has not been called since. */
   hasBacklog: boolean;
-  /** Waiting for the way to open again; `undefined` is the end of the stream. */
+  /** Messages held until the route reopens. `undefined` marks the end of the stream. */
   readonly held: (Uint8Array | undefined)[];
 }
 
-/**
- * The first messages of each side of a link are its greeting; what the world does to single messages starts
- * after them.
- */
+/** The first messages in each direction are the handshake, which per-message faults do not affect. */
 const introductionMessages = 2;
 
 export class Connection {
   private readonly around: Surroundings;
   private readonly mode: LinkMode;
   private readonly directions: readonly [Direction, Direction];
-  /** Nothing that is sent from now on arrives; both ends are being told, or will be. */
+  /** Once set, nothing more that is sent arrives, and both ends are notified. */
   private broken = false;
   private resetEvent: ScheduledEvent | undefined;
   private rolls = 0;
-  /** When the acceptor is told of the link; nothing else about it is told before. Microseconds. */
+  /** When the acceptor learns of the link. No other notification for it comes earlier. */
   private acceptedUs = 0;
 
-  /** `name` is unique among all connections ever made, and the same in every run of the plan. */
+  /** `name` must be unique among all connections, and the same in every run of the plan. */
   constructor(around: Surroundings, mode: LinkMode, name: string, dialer: Endpoint, acceptor: Endpoint) {
     this.around = around;
     this.mode = mode;
@@ -98,13 +96,13 @@ export class Connection {
     return [this.directions[0].from, this.directions[0].to];
   }
 
-  /** The acceptor is told of the link at that time: no message arrives before. */
+  /** Sets the time at which the acceptor learns of the link. No message arrives before it. */
   acceptAt(timeUs: number): void {
     this.acceptedUs = timeUs;
     for (const direction of this.directions) direction.lastDeliveryUs = timeUs;
   }
 
-  /** False when the link is gone or its buffer is full; true does not mean that it arrives. */
+  /** Returns false if the link is closed or its buffer is full. True does not guarantee delivery. */
   send(from: Endpoint, message: Uint8Array): boolean {
     const direction = this.directionFrom(from);
     const { way } = direction;
@@ -131,7 +129,7 @@ export class Connection {
     return from.open ? this.directionFrom(from).undeliveredBytes : 0;
   }
 
-  /** The process at this end closes: what it sent still arrives, then the other end is told. */
+  /** Closes this end. Messages already sent still arrive, and then the other end is notified. */
   close(end: Endpoint): void {
     if (!end.open) return;
     end.open = false;
@@ -151,7 +149,8 @@ export class Connection {
   }
 
   /**
-   * Breaks the connection: each end is told at its own time, and what was on its way may or may not arrive.
+   * Breaks the connection. Each end is notified after its own delay, and messages in flight may or may not
+   * arrive.
    */
   reset(): void {
     if (this.broken) return;
@@ -164,23 +163,21 @@ export class Connection {
   }
 
   /**
-   * From now on what is sent over the way vanishes without an error, its end included; the connection is as
-   * good as dead, and is reset some day.
+   * Makes the connection half-open: everything sent on the route, including a close, is silently dropped
+   * until a later `reset`.
    */
   silence(way: WayState): void {
     for (const direction of this.directions) if (direction.way === way) direction.silent = true;
   }
 
-  /**
-   * The way between the ends was blocked, in one direction or both: unless it heals soon, the link breaks.
-   */
+  /** Called when a route between the ends is cut. The link breaks unless the route is restored soon. */
   blocked(refuses: boolean): void {
     if (this.broken) return;
     if (this.resetEvent !== undefined) {
       if (!refuses) return;
       this.resetEvent.cancelled = true;
     }
-    // Sooner or later someone misses an answer.
+    // Models a heartbeat timeout, unless the route actively rejects traffic.
     const delayUs = refuses ? 1_000 : 5_000 + this.fraction() ** 3 * 3_000_000;
     this.resetEvent = this.around.scheduler.schedule(delayUs, 'fault', undefined, () => {
       this.resetEvent = undefined;
@@ -188,7 +185,7 @@ export class Connection {
     });
   }
 
-  /** A way was opened again: what waited for it goes on, in one burst. */
+  /** Called when a route is restored. Held messages are delivered in one burst. */
   unblocked(): void {
     const [forth, back] = this.directions;
     if (forth.way.cuts === 0 && back.way.cuts === 0 && this.resetEvent !== undefined) {
@@ -223,7 +220,9 @@ export class Connection {
     this.deliver(direction, message, this.arrivalUs(direction, counter, message.length, isAlone));
   }
 
-  /** Whether the faults of messages may hit this one: not the greetings, nor, one by one, a snapshot's. */
+  /**
+   * Whether per-message faults apply. Handshakes are exempt, and so are snapshot frames in `datagram` mode.
+   */
   private isExposed(message: Uint8Array, counter: number): boolean {
     if (counter < introductionMessages) return false;
     return this.mode === 'tcp' || !beginsWithSnapshot(message);
@@ -239,7 +238,7 @@ export class Connection {
     }
     const arrive = (): void => {
       this.delivered(direction, sent.length);
-      // A copy of its own: processes share no memory, and the sender may reuse its buffer once it has left.
+      // Deliver a copy: processes share no memory, and the sender may reuse its buffer.
       if (!to.open) return;
       this.around.heard(direction.from.hostName, to.hostName);
       to.onMessage(new Uint8Array(message));
@@ -257,7 +256,7 @@ export class Connection {
     });
   }
 
-  /** When a message that leaves now arrives. In order, unless single messages may overtake each other. */
+  /** The arrival time of a message sent now. Order is preserved unless `isAlone` is set. */
   private arrivalUs(direction: Direction, counter: number, bytes = 0, isAlone = false): number {
     const { way } = direction;
     const { seed, scheduler } = this.around;
@@ -295,7 +294,7 @@ export class Connection {
     });
   }
 
-  /** Whether a message given now has to wait, behind a block or behind others that wait. */
+  /** Whether a new message must wait, because the route is blocked or earlier messages are held. */
   private isHeld({ held, way }: Direction): boolean {
     return held.length > 0 || way.cuts > 0 || way.clogs > 0;
   }

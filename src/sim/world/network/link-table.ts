@@ -1,5 +1,4 @@
-// The links of one virtual process by number, as its view of the network hands them out. Numbers are not used
-// again within a process.
+// Maps link ids to the open connections of one virtual process. Ids are never reused within a process.
 
 import type { LinkId } from '../../../base/env.js';
 import type { Connection, Endpoint } from './connection.js';
@@ -7,11 +6,11 @@ import type { Connection, Endpoint } from './connection.js';
 interface Link {
   readonly endpoint: Endpoint;
   readonly connection: Connection;
-  /** Made by this node to a peer: messages between nodes leave on it. */
+  /** Whether the link connects two nodes. */
   readonly toPeer: boolean;
 }
 
-/** The open links of one process by number. */
+/** The open links of one process, by id. */
 export class LinkTable {
   private readonly links = new Map<LinkId, Link>();
   private nextLink: LinkId = 1;

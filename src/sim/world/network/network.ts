@@ -1,7 +1,6 @@
-// The network between all programs of the virtual world: who listens where, which ways are blocked, and the
-// two views of it that programs get: a node's (it keeps dialing its peers and accepts links) and a client's
-// (it opens links). Partitions are sets of directed pairs of hosts, so every shape is possible, one-way ones
-// too.
+// The simulated network: its listeners, its blocked routes, and the `Network` implementation that lets a node
+// dial and accept links. A partition is a set of directed host pairs, so any topology is possible, including
+// one-way cuts.
 
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin } from '../../../base/env.js';
 import { Dice, streamOf } from '../dice.js';
@@ -17,7 +16,7 @@ export type PeerTap = (fromHost: string, toHost: string, message: Uint8Array) =>
 /** Sees every message of a client at the moment it is sent. */
 export type ClientTap = (fromHost: string, message: Uint8Array) => void;
 
-/** Is told who hears from whom within an event, and which links between nodes are closed in it, and why. */
+/** Observes which host receives from which in an event, and which peer links are closed and why. */
 export interface LinkWatch {
   heard(fromHost: string, byHost: string): void;
   closed(byHost: string, toHost: string, reason: string): void;
@@ -32,7 +31,7 @@ interface Listener {
   readonly network: NodeNetwork;
 }
 
-/** Until a node or a client gives up on an address that does not answer. */
+/** How long a node or client waits for an address that does not respond. */
 export const connectTimeoutUs = 500_000;
 const redialUsMin = 20_000;
 const redialUsMax = 500_000;
@@ -49,16 +48,16 @@ export class VirtualNetwork {
   /** Set by the world's checkers. */
   peerTap: PeerTap = () => undefined;
   linkWatch: LinkWatch | undefined;
-  /** Set by whoever overhears clients. */
+  /** Set by the session hijacker. */
   clientTap: ClientTap | undefined;
-  /** What hosts prove when they connect; those that are not here prove nothing. */
+  /** The certificate identity of each host. Unlisted hosts are unauthenticated. */
   readonly identities = new Map<string, Identity>();
   private readonly listeners = new Map<string, Listener>();
-  /** Addresses whose machine is without power: nobody refuses, nothing answers. */
+  /** Addresses of machines without power, where connections time out instead of being refused. */
   private readonly darkAddresses = new Set<string>();
-  /** Where nodes are not reached any more by each other. */
+  /** Old addresses that peers can no longer reach. */
   private readonly formerAddresses = new Set<string>();
-  /** Who answers at an address while its node is not reached, by his own address. */
+  /** Maps a node's address to the attacker's, which takes its connections while the node is unreachable. */
   private readonly impostors = new Map<string, string>();
   private readonly ways = new Ways();
   private readonly connections = new Set<Connection>();
@@ -73,7 +72,7 @@ export class VirtualNetwork {
   }
 
   /**
-   * A node's process starts and listens at `address`. The handler is asked for only once the node is made.
+   * Starts listening at `address` for a node's process. `handler` is resolved lazily, once the node exists.
    */
   attachNode(
     process: VirtualProcess,
@@ -87,30 +86,27 @@ export class VirtualNetwork {
     return network;
   }
 
-  /** Whoever listens at `address` is reached at `other` too. */
+  /** Makes the listener at `address` reachable at `other` too. */
   alsoAt(address: string, other: string): void {
     const listener = this.listeners.get(address);
     if (listener !== undefined) this.listeners.set(other, listener);
   }
 
-  /** Nobody is reached at the address any more; links that stand are left alone. */
+  /** Stops listening at the address. Existing links stay open. */
   vacate(address: string): void {
     this.listeners.delete(address);
     this.darkAddresses.delete(address);
   }
 
   /**
-   * Nodes do not reach each other there from now on. Clients still do: one that was cut off meanwhile would
-   * never find the cluster again.
+   * Closes the address to peers. Clients can still use it, because one that was partitioned during the move
+   * would otherwise never find the cluster again.
    */
   leaveToClients(address: string): void {
     this.formerAddresses.add(address);
   }
 
-  /**
-   * The process died. With the machine (`power`) nobody says so to the other ends; they find out by
-   * themselves.
-   */
+  /** Removes a dead process. After a power loss its peers are not notified, and find out by timeout. */
   detach(process: VirtualProcess, address: string, kind: 'kill' | 'power'): void {
     this.listeners.delete(address);
     if (kind === 'power') this.darkAddresses.add(address);
@@ -127,12 +123,12 @@ export class VirtualNetwork {
     return this.ways.of(fromHost, toHost);
   }
 
-  /** Every way is as it is everywhere. */
+  /** Removes all per-route condition overrides. */
   forgetOwnConditions(): void {
     this.ways.forgetOwnConditions();
   }
 
-  /** Cuts the ways. `refuses`: connections that use one of them break at once. */
+  /** Cuts the routes. With `refuses`, connections that use them break immediately. */
   block(pairs: readonly Pair[], refuses = false): void {
     for (const way of this.waysOf(pairs)) way.cuts++;
     for (const connection of this.connectionsOver(pairs)) connection.blocked(refuses);
@@ -143,7 +139,7 @@ export class VirtualNetwork {
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
-  /** Messages wait on the ways until `unclog`. */
+  /** Holds messages on the routes until `unclog`. */
   clog(pairs: readonly Pair[]): void {
     for (const way of this.waysOf(pairs)) way.clogs++;
   }
@@ -153,24 +149,26 @@ export class VirtualNetwork {
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
-  /** Connections that stand swallow what is sent over the ways. Returns them: they must be reset some day. */
+  /**
+   * Makes existing connections on the routes half-open, and returns them. The caller must reset them later.
+   */
   silence(pairs: readonly Pair[]): Connection[] {
     const silenced = this.connectionsOver(pairs);
     for (const connection of silenced) for (const way of this.waysOf(pairs)) connection.silence(way);
     return silenced;
   }
 
-  /** Connections over one of the ways break now. */
+  /** Breaks the connections on the routes immediately. */
   reset(pairs: readonly Pair[]): void {
     for (const connection of this.connectionsOver(pairs)) connection.reset();
   }
 
-  /** Each of the ways brings the next term with that bit wrong. */
+  /** Flips this bit in the next term sent on each route. */
   spoilTerm(pairs: readonly Pair[], bit: number): void {
     for (const way of this.waysOf(pairs)) way.wrongTermBit = bit;
   }
 
-  /** The ways carry no more than that; `undefined`: as much as is sent. */
+  /** Limits the routes' bandwidth and buffer size; `undefined` removes the limit. */
   narrow(pairs: readonly Pair[], to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
     for (const way of this.waysOf(pairs)) this.ways.narrow(way, to);
   }
@@ -183,19 +181,22 @@ export class VirtualNetwork {
     this.connections.delete(connection);
   }
 
-  /** A duration of one way, for what is not a message. Microseconds. */
+  /** A random one-way latency, for connection events. */
   latencyUs(): number {
     const { latencyUsMin, latencyUsMean } = this.conditions;
     return latencyUsMin + Math.min(1_000_000, -Math.log(1 - this.dice.fraction()) * latencyUsMean);
   }
 
-  /** Whoever listens at `by` answers nodes that do not reach the node at `address`; `undefined`: nobody. */
+  /**
+   * Redirects peers to the listener at `by` while the node at `address` is unreachable; `undefined` stops
+   * that.
+   */
   impersonate(address: string, by: string | undefined): void {
     if (by === undefined) this.impostors.delete(address);
     else this.impostors.set(address, by);
   }
 
-  /** What a node finds that dials another one. */
+  /** The result of a node dialing a peer's address now. */
   probePeer(fromHost: string, address: string): Listener | 'refused' | 'silent' {
     if (this.formerAddresses.has(address)) return 'refused';
     const found = this.probe(fromHost, address);
@@ -209,7 +210,7 @@ export class VirtualNetwork {
     this.linkWatch?.heard(fromHost, byHost);
   }
 
-  /** What a program finds that connects to `address` now. */
+  /** The result of connecting to `address` now. */
   probe(fromHost: string, address: string): Listener | 'refused' | 'silent' {
     const listener = this.listeners.get(address);
     if (listener === undefined) return this.darkAddresses.has(address) ? 'silent' : 'refused';
@@ -218,7 +219,7 @@ export class VirtualNetwork {
     return cut || process.state !== 'running' ? 'silent' : listener;
   }
 
-  /** Makes the connection; the listener hears of it a moment later. */
+  /** Creates the connection. The listener is notified after one network latency. */
   connect(mode: LinkMode, dialer: Endpoint, listener: Listener, accept: 'peer' | 'client'): Connection {
     const pair = `${dialer.hostName}>${listener.hostName}`;
     const ordinal = (this.connectionCounts.get(pair) ?? 0) + 1;
@@ -242,7 +243,7 @@ export class VirtualNetwork {
     return pairs.map(([from, to]) => this.ways.of(from, to));
   }
 
-  /** Those that use one of the ways in either direction, in the order in which they were made. */
+  /** The connections that use one of the routes in either direction, in creation order. */
   private connectionsOver(pairs: readonly Pair[]): Connection[] {
     const ways = new Set(pairs.map(([from, to]) => `${from}>${to}`));
     return [...this.connections].filter(({ ends: [a, b] }) => {
@@ -253,7 +254,7 @@ export class VirtualNetwork {
 
 interface Dialing {
   readonly address: string;
-  /** Failed tries since the link last stood. */
+  /** The number of failed attempts since the last successful connection. */
   failures: number;
   link: LinkId | undefined;
   stopped: boolean;
@@ -313,17 +314,17 @@ class NodeNetwork implements Network {
     return entry === undefined ? 0 : entry.connection.bufferedBytes(entry.endpoint);
   }
 
-  /** There is room for all of a virtual world. */
+  /** The simulated network admits every connection. */
   admit(): undefined {
     return undefined;
   }
 
   pause(): void {
-    // Nobody sends so much in a virtual world that he would have to wait with more.
+    // Simulated clients never send enough to need backpressure.
   }
 
   resume(): void {
-    // Nothing waits.
+    // Nothing to do, because `pause` has no effect.
   }
 
   originOf(link: LinkId): Origin | undefined {

@@ -1,46 +1,45 @@
-// The directed ways between hosts and what is wrong with each of them now. A connection looks its two ways up
-// once and reads them at each message; faults turn them. Any shape of partition is a set of ways, one-way
-// ones too.
+// The directed routes between hosts, and the faults currently active on each. A connection looks up its two
+// routes once and reads their state for every message; faults modify that state.
 
-/** What befalls messages at the moment; changed by faults while the world runs. */
+/** The current latency and loss parameters. Faults change them during a run. */
 export interface Conditions {
-  /** Microseconds on the way: the least, and the mean of the exponential part on top. */
+  /** Latency in microseconds: a minimum, plus an exponentially distributed part with this mean. */
   latencyUsMin: number;
   latencyUsMean: number;
   /** Probabilities per message, 0 to 1. `duplication` and `reordering` have no effect in mode `tcp`. */
   loss: number;
   duplication: number;
-  /** Share of messages that take up to ten times as long, alone. */
+  /** The share of messages that take up to ten times as long, and so are overtaken. */
   reordering: number;
 }
 
-/** One directed way. */
+/** The state of one directed route. */
 export interface WayState {
   readonly from: string;
   readonly to: string;
-  /** How many faults cut it now: nothing passes. */
+  /** The number of active cuts. Nothing passes while it is above 0. */
   cuts: number;
-  /** How many faults clog it now: messages wait, and nobody misses an answer. */
+  /** The number of active clogs. They hold messages without breaking connections. */
   clogs: number;
-  /** Bytes in a second; infinite when nothing narrows it. */
+  /** Infinite unless the route is throttled. */
   bytesPerSecond: number;
-  /** Bytes that a connection may have on the way before `send` refuses. */
+  /** The bytes that a connection may have in flight before `send` fails. */
   bufferBytesMax: number;
-  /** A narrowed way is taken until then. Microseconds of virtual time. */
+  /** A throttled route is busy until this virtual time. */
   busyUntilUs: number;
-  /** Of the next message between nodes that names a term, this bit of it is wrong. */
+  /** The bit to flip in the term of the next Raft message. */
   wrongTermBit: number | undefined;
-  /** In place of what is so everywhere. */
+  /** Overrides the global conditions. */
   conditions: Readonly<Conditions> | undefined;
 }
 
-/** Bytes that an ordinary connection has on the way before `send` refuses. */
+/** The default for the bytes that a connection may have in flight before `send` fails. */
 const bufferBytesMax = 16 * 1024 * 1024;
 
 export class Ways {
   private readonly states = new Map<string, WayState>();
 
-  /** The one state of that way. */
+  /** Returns the route's shared state, creating it on first use. */
   of(from: string, to: string): WayState {
     const name = `${from}>${to}`;
     let state = this.states.get(name);
@@ -52,7 +51,7 @@ export class Ways {
     return state;
   }
 
-  /** Narrows a way, or opens it as wide as it was. */
+  /** Throttles a route, or removes the throttle if `to` is `undefined`. */
   narrow(way: WayState, to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
     way.bytesPerSecond = to?.bytesPerSecond ?? Infinity;
     way.bufferBytesMax = to?.bufferBytesMax ?? bufferBytesMax;

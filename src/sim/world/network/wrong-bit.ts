@@ -1,8 +1,8 @@
-// A wrong bit that no checksum on the way has noticed, where it does most: in the term of a message.
+// Simulates an undetected bit flip where it does the most harm: in a Raft message's term.
 
 import { decodePeerFrames, encodePeerFrames } from '../../../wire/peers/codec.js';
 
-/** The message with that bit set in the first term that it names; `undefined` when it names none. */
+/** Returns the message with this bit set in its first term; `undefined` if it has no Raft frame. */
 export function withWrongTerm(message: Uint8Array, bit: number): Uint8Array | undefined {
   const frames = decodePeerFrames(message);
   const place = frames.findIndex(({ kind }) => kind === 'raft');

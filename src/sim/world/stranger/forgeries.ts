@@ -1,5 +1,5 @@
-// What somebody says to a node who can reach it, and neither reads what others say nor knows the secret of
-// the cluster: every frame that members have, with everything in it but a proof. Pure.
+// Builds the forged frames of a simulated attacker that can reach a node, but cannot eavesdrop and lacks the
+// cluster secret. It can produce every peer frame, but no valid proof. Pure.
 
 import { assertNever } from '../../../base/assert.js';
 import { formatLevels } from '../../../kv/format-level.js';
@@ -8,38 +8,38 @@ import { encodeEntryPayload } from '../../../wire/commands/entry-codec.js';
 import { proofBytes, type PeerFrame, type PeerHello } from '../../../wire/peers/frames.js';
 import { ownVersions } from '../../../wire/versions.js';
 
-/** In which ways he lies. */
+/** The attacker's strategies. */
 export const forgeries = [
-  /** Frames of members, without a word of who he is. */
+  /** Peer frames without a handshake. */
   'noGreeting',
-  /** The same in one message with his hello. */
+  /** Peer frames in the same message as the hello. */
   'framesWithHello',
   'framesAfterHello',
-  /** A claim of a newer process, a high term and a high format level, under a proof that he made up. */
+  /** Claims a newer process, a high term and a high format level, with an invented proof. */
   'forgedProof',
-  /** The same under the proof that the node gave him for its own side. */
+  /** The same claims, with the node's own proof reflected back. */
   'reflectedProof',
-  /** He is part of no cluster yet, as a member that missed the forming. */
+  /** Claims to be an empty node, like a member that missed the bootstrap. */
   'emptyNode',
-  /** He speaks other versions than anybody. */
+  /** Offers only incompatible protocol versions. */
   'otherVersions',
-  /** He turns the node away, in words that mean something to it. */
+  /** Rejects the node with a code that it recognizes. */
   'refusal',
 ] as const;
 export type Forgery = (typeof forgeries)[number];
 
 export interface Disguise {
-  /** Whom he claims to be. */
+  /** The impersonated node. */
   readonly from: string;
-  /** With whom he speaks. */
+  /** The target node. */
   readonly to: string;
-  /** That he names; members are below it. */
+  /** The forged term, which is higher than any member's. */
   readonly term: number;
-  /** Which of the frames comes first: after one that is refused no other is looked at. */
+  /** Selects the first frame, because a node ignores everything after a rejected frame. */
   readonly turn: number;
 }
 
-/** What he sends, message by message, without waiting for an answer. */
+/** The messages that the attacker sends without waiting for a response. */
 export function forge(forgery: Forgery, disguise: Disguise): readonly (readonly PeerFrame[])[] {
   const hello = forgedHello(disguise);
   const frames = forgedFrames(disguise);
@@ -52,7 +52,7 @@ export function forge(forgery: Forgery, disguise: Disguise): readonly (readonly 
       return [[hello], frames];
     case 'forgedProof':
       return [[{ ...hello, proof: madeUp }], [forgedClaim(madeUp)], frames];
-    // The rest follows when the node has answered: `reflect`.
+    // `reflect` builds the rest once the node has responded.
     case 'reflectedProof':
       return [[hello]];
     case 'emptyNode':
@@ -69,7 +69,7 @@ export function forge(forgery: Forgery, disguise: Disguise): readonly (readonly 
   }
 }
 
-/** After 'reflectedProof': what the node proved of itself, as if it were his. */
+/** Continues `reflectedProof` by replaying the node's own proof. */
 export function reflect(heard: readonly PeerFrame[], disguise: Disguise): readonly (readonly PeerFrame[])[] {
   const proof = heard.flatMap((frame) => ('proof' in frame && frame.proof) || []).at(0);
   return proof === undefined ? [] : [[forgedClaim(proof)], forgedFrames(disguise)];
@@ -88,7 +88,7 @@ function forgedClaim(proof: Uint8Array): PeerFrame {
   return { kind: 'proof', ...claim, currentTerm: 2 ** 45, proof };
 }
 
-/** One frame of each kind that members have after their greeting, and of those that only greet. */
+/** One frame of every kind except `hello`, rotated to vary which comes first. */
 function forgedFrames({ from, to, term, turn }: Disguise): readonly PeerFrame[] {
   const sendingId = 1;
   const index = 1_000_000;
@@ -116,7 +116,7 @@ type FrameOf<K extends PeerFrame['kind']> = Extract<PeerFrame, { readonly kind: 
 
 const claimed = { formatLevel: formatLevels.max, currentTerm: 2 ** 45, catchingUp: true };
 
-/** One of each kind: votes that he has, entries that nobody can read, a history that differs. */
+/** One Raft message of each kind, including forged votes, unreadable entries and a conflicting history. */
 function forgedMessages(from: string, to: string, term: number): Message[] {
   const envelope = { from, to, term };
   const last = { lastLogIndex: 9e9, lastLogTerm: term };

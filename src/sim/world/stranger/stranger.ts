@@ -1,5 +1,5 @@
-// Somebody in the virtual world who reaches the address of every node. He calls at nodes in the name of
-// others, and answers at the address of one that is not reached itself. He hears only what is said to him.
+// A simulated attacker that can reach every node's address. It impersonates nodes, both by dialing their
+// peers and by accepting connections for a node that is unreachable. It sees only the messages sent to it.
 
 import type { LinkId, Network, NetworkHandler } from '../../../base/env.js';
 import { decodePeerFrames, encodePeerFrames } from '../../../wire/peers/codec.js';
@@ -9,18 +9,18 @@ import { VirtualProcess } from '../machine/process.js';
 import type { VirtualNetwork } from '../network/network.js';
 import { forge, reflect, type Disguise, type Forgery } from './forgeries.js';
 
-/** His host: no machine and no client has this name. */
+/** The attacker's host name, which no machine or client uses. */
 export const strangerName = 'stranger';
 const ownAddress = `${strangerName}.sim:1`;
 /** Machines count from 1, clients from 100. */
 const ordinal = 99;
-/** He holds a link for so long after he has said everything. */
+/** How long the attacker keeps a link open. */
 const staysMs = 700;
 
 interface Talk {
   readonly disguise: Disguise;
   readonly says: Forgery;
-  /** He has heard what he can say again. */
+  /** Whether it has already replayed the node's proof. */
   hasReflected: boolean;
 }
 
@@ -30,7 +30,7 @@ export class Stranger {
   private readonly network: Network;
   private readonly visits = new Map<string, Talk>();
   private readonly talks = new Map<LinkId, Talk | undefined>();
-  /** By the name of the node in whose place he answers. */
+  /** By the name of the impersonated node. */
   private readonly posts = new Map<string, { readonly address: string; readonly says: Forgery }>();
   private count = 0;
 
@@ -48,14 +48,14 @@ export class Stranger {
     );
   }
 
-  /** Calls at the address of `to` in the name of `from`. */
+  /** Connects to node `to` at `address`, impersonating `from`. */
   visit(from: string, to: string, address: string, says: Forgery): void {
     const visit = `visit ${++this.count}`;
     this.visits.set(visit, { disguise: this.disguiseOf(from, to), says, hasReflected: false });
     this.network.dial(visit, address);
   }
 
-  /** From now on he answers at the address whenever `name` does not. */
+  /** Starts accepting connections at the address whenever node `name` is unreachable. */
   answerFor(name: string, address: string, says: Forgery): void {
     this.posts.set(name, { address, says });
     this.world.impersonate(address, ownAddress);
@@ -67,7 +67,7 @@ export class Stranger {
     this.posts.delete(name);
   }
 
-  /** He is gone, and all his links with him. */
+  /** Stops all impersonation and closes all links. */
   leave(): void {
     for (const name of [...this.posts.keys()]) this.stopAnswering(name);
     for (const link of [...this.talks.keys()]) this.close(link);
@@ -104,7 +104,7 @@ export class Stranger {
     this.say(link, reflected);
   }
 
-  /** Somebody dialed the address of another node, and says which one in its hello. */
+  /** Responds to a node that dialed an impersonated address. Its hello names the intended peer. */
   private answer(link: LinkId, frames: readonly PeerFrame[]): Talk | undefined {
     const hello = frames.find((frame) => frame.kind === 'hello');
     const says = this.posts.get(hello?.to ?? '')?.says;

@@ -1,6 +1,6 @@
-// Somebody in the virtual world who overhears what a client writes, and has proved to be somebody else. He
-// uses the session of the client: sends its write again, writes by it himself, and acknowledges what its
-// owner still waits for. Where the write names a slot he does all that by the slot and by the id.
+// A simulated session hijacker. It is authenticated as another user, intercepts a client's write, and misuses
+// that session: it replays the write, sends its own, and acknowledges responses that the owner still awaits.
+// If the write names a session slot, it tries both the slot and the session id.
 
 import type { LinkId } from '../../../base/env.js';
 import type { ClientNetwork, ClientNetworkHandler } from '../../../client/engine/env.js';
@@ -14,11 +14,11 @@ import { clientProcess } from '../client.js';
 import { virtualCluster, type VirtualNetwork } from '../network/network.js';
 import type { VirtualProcess } from '../machine/process.js';
 
-/** His host, and his name: no machine and no client has it. */
+/** The hijacker's host and user name, which no machine or client uses. */
 const thiefName = 'thief';
 /** Machines count from 1, clients from 100. */
 const ordinal = 98;
-/** He waits for answers for so long. */
+/** How long it waits for responses. */
 const staysMs = 2_000;
 
 interface Visit {
@@ -30,13 +30,13 @@ export class Thief {
   private readonly process: VirtualProcess;
   private readonly network: ClientNetwork;
   private readonly told: (client: string, answer: ServerFrame) => void;
-  /** By the name of the client whose next write he waits for: the address at which he will use it. */
+  /** The clients whose next write it will intercept, each with the address to send the misuse to. */
   private readonly wanted = new Map<string, () => string>();
-  /** By the name of a client: of its last write that named a session by the id. */
+  /** For each client, the session header of its last write that used the session id. */
   private readonly idStamps = new Map<string, IdStamp>();
   private readonly visits = new Map<LinkId, Visit>();
 
-  /** `told`: what a node answers him who used the session of that client. */
+  /** `told` receives each response, with the name of the client whose session was used. */
   constructor(world: VirtualNetwork, seed: number, told: (client: string, answer: ServerFrame) => void) {
     const handler: ClientNetworkHandler = {
       onOpen: (link) => this.arrive(link),
@@ -52,7 +52,7 @@ export class Thief {
     world.clientTap = (client, message) => this.overhear(client, message);
   }
 
-  /** Uses the session of the client's next write, at the address that is told then. */
+  /** Misuses the session of the client's next write, at the address that `addressOf` returns then. */
   rob(client: string, addressOf: () => string): void {
     this.wanted.set(client, addressOf);
   }
@@ -64,7 +64,7 @@ export class Thief {
       const { session } = command;
       if (!isBySlot(session)) this.idStamps.set(client, session);
       const addressOf = this.wanted.get(client);
-      // The first one opens the session, which is then of whoever comes first.
+      // Skip the first write: it opens the session, which belongs to the first user to send it.
       if (addressOf === undefined || session.sequence === 1) continue;
       this.wanted.delete(client);
       const message = misuse(command, isBySlot(session) ? this.idStamps.get(client) : undefined);
@@ -87,7 +87,7 @@ export class Thief {
   }
 }
 
-/** All that he says at a node. `byId`: another way to name a session of that client. */
+/** Encodes the hijacker's whole message. `byId` is a second session header for the same client. */
 function misuse(heard: ClientCommand, byId: IdStamp | undefined): Uint8Array {
   const commands = misusesOf(heard);
   if (byId !== undefined) {
