@@ -1,9 +1,11 @@
-// A change: all that one command writes is one revision, and its writes are numbered from 0 in their order
-// (`sub`). The revision begins with the first write, so that a command that changes nothing takes none. Every
-// operation writes through here and nowhere else: new versions in the active layer, the content hash, the
-// state hash of the entry. Must depend on the replicated state and the writes only: no clock, no order of a
-// Map, nothing of how the state is divided between layers and store, nor of what compaction has removed from
-// it: a tombstone that may be gone on another replica is none.
+// The write transaction of one command. All of a command's writes share one revision and are numbered from 0
+// (`sub`). The first write allocates the revision, so a command that changes nothing uses none. Every
+// operation writes through this class, which updates the active memtable, the content hash and the entry's
+// state hash.
+//
+// The outcome must depend only on the replicated state and the writes: not on a clock, on Map order, on how
+// the state is split between memtables and store, or on how far garbage collection has run. A tombstone that
+// another replica may have removed is treated as absent.
 
 import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
@@ -17,18 +19,21 @@ import type { LeaseTable } from './tables/leases.js';
 import type { MomentTable } from './tables/moments.js';
 
 const noBytes = new Uint8Array(0);
-/** What a version takes in history beside its key and value: part of the format, replicas must agree. */
+/**
+ * Bytes charged for a version in history, in addition to its key and value. Part of the format: replicas must
+ * agree.
+ */
 const versionBytes = 64;
 
-/** One for the life of a state machine, begun anew for each command: the hot path makes no object for it. */
+/** A state machine has one instance and resets it for each command, so the hot path does not allocate. */
 export class Change {
   private readonly layers: Layers;
   readonly content = new ContentHash();
-  /** Of the last command that changed something: one more with each of them, never reused. */
+  /** The revision of the last command that changed the store. Revisions increase and are never reused. */
   revision: Revision = 0;
   /** History is readable from this revision on. */
   compactedRevision: Revision = 0;
-  /** Of all versions and tombstones that were ever superseded. */
+  /** Total size of all versions and tombstones ever superseded. */
   supersededBytes = 0;
   private readonly moments: MomentTable;
   private readonly leases: LeaseTable;
@@ -41,7 +46,7 @@ export class Change {
   };
   private written = 0;
 
-  /** `momentsLevel`: the format level from which on the state knows when it was written. */
+  /** `momentsLevel` is the first format level that records revision timestamps. */
   constructor(
     layers: Layers,
     { moments, leases }: { readonly moments: MomentTable; readonly leases: LeaseTable },
@@ -53,13 +58,13 @@ export class Change {
     this.momentsLevel = momentsLevel;
   }
 
-  /** A command of the entry begins; what it writes goes into the effects of that. */
+  /** Starts a command. Its writes are hashed into the effects of `run`. */
   begin(run: Change['run']): void {
     this.run = run;
     this.written = 0;
   }
 
-  /** Forgets history before this revision, which is not above the newest. There is no way back. */
+  /** Irreversibly compacts history before `revision`, which must not exceed the current revision. */
   compact(revision: Revision): void {
     if (revision <= this.compactedRevision) return;
     this.compactedRevision = revision;
@@ -72,14 +77,14 @@ export class Change {
     this.revision = revision;
   }
 
-  /** Versions and tombstones that the command has written. */
+  /** The number of versions and tombstones that the command has written. */
   get count(): number {
     return this.written;
   }
 
   /**
-   * Writes a version of a key. `known`: its state before, as `Layers.head` tells it. `leaseId`: one that may
-   * have the key; 0: none.
+   * Writes a version of a key. `known` is the key's previous state, from `Layers.head`. `leaseId` is a lease
+   * that can accept the key, or 0 for none.
    */
   put(key: ByteString, value: Uint8Array, known: Head | undefined, leaseId: LeaseId): void {
     const previous = this.isForgotten(known) ? undefined : known;
@@ -129,7 +134,7 @@ export class Change {
     const [hashHigh, hashLow] = hashDeletion(key, revision);
     this.lease(key, existing.leaseId, 0);
     this.content.subtract(existing.hashHigh, existing.hashLow);
-    // The tombstone supersedes, and is of no use for long itself.
+    // Count both the old version and the tombstone, which compaction also removes.
     this.supersede(key, existing.valueBytes);
     this.supersede(key, 0);
     this.run.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
@@ -154,7 +159,7 @@ export class Change {
     });
   }
 
-  /** What became of the command, at the revision that the store has now. */
+  /** Builds the command's result at the current revision. */
   result<C extends CommandResult['code']>(code: C, count: number, path?: ByteString): ResultOf<C> {
     const { revision } = this;
     return path === undefined ? { code, revision, count } : { code, revision, count, path };
@@ -188,7 +193,7 @@ export class Change {
     }
   }
 
-  /** Another replica may have removed it. */
+  /** Whether `head` is a compacted tombstone, which another replica may have removed already. */
   private isForgotten(head: Head | undefined): boolean {
     return head?.deleted === true && head.modRevision <= this.compactedRevision;
   }

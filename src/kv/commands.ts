@@ -1,63 +1,75 @@
-// What clients can ask of the replicated state machine, decoded, and what it answers. The bytes are `wire`'s
-// matter. Keys are ByteStrings (see base/bytes.ts); revisions are integers from 1 below 2^53.
+// The decoded commands and results of the replicated state machine, and its limits. Their encoding is in
+// `wire`. Keys are ByteStrings (see base/bytes.ts); revisions are positive integers below 2^53.
 
 import { fromByteString, signedWordAt, type ByteString } from '../base/bytes.js';
 import type { ErrorCode } from '../base/errors.js';
 
-/** Number of a committed write transaction; the store's version. 0 stands before the first write. */
+/**
+ * The number of a committed write transaction, and so the version of the store. 0 is the state before the
+ * first write.
+ */
 export type Revision = number;
 
-/** 128 random bits drawn by the client, as a ByteString of 16 bytes. */
+/** 128 random bits chosen by the client, as a ByteString of 16 bytes. */
 export type SessionId = ByteString;
 
-/** Drawn at random by the client that is granted the lease; 1 .. 2^53-1. 0 stands for no lease. */
+/** Chosen at random by the client that requests the lease: 1 .. 2^53-1. 0 means no lease. */
 export type LeaseId = number;
 
 /**
- * In whose name a command is sent: the URI of an identity (certificates/identity.ts), 1 ..
+ * The authenticated sender of a command: an identity URI (certificates/identity.ts) of 1 ..
  * `kvLimits.principalBytesMax` bytes.
  */
 export type PrincipalName = ByteString;
 
-/** Where a write stands among those of its session. */
+/** The position of a write in its session. */
 interface Sequenced {
-  /** From 1, one per write of the session; 1 opens the session. */
+  /** Numbers the session's writes from 1. Sequence 1 opens the session. */
   readonly sequence: number;
-  /** The client has the outcomes of all sequences up to this one. */
+  /** The client has received the results of all sequences up to this one. */
   readonly acknowledgedThrough: number;
 }
 
-/** Names the session by its id, which is always possible, and the only way to open it. */
+/**
+ * A session header that identifies the session by id. It is always valid, and the only form that can open a
+ * session.
+ */
 export interface IdStamp extends Sequenced {
   readonly sessionId: SessionId;
-  /** Cluster time in milliseconds when the client drew the id, learned in the handshake. */
+  /**
+   * The cluster time at which the client chose the id, in milliseconds. The client learns cluster time in the
+   * handshake.
+   */
   readonly createdClusterTimeMs: number;
 }
 
-/** Where the command stands that opened a session: tells it from all others that had or get its slot. */
+/**
+ * The log position of the command that opened a session. It distinguishes sessions that use the same slot at
+ * different times.
+ */
 export interface Epoch {
-  /** Of the entry in the log. */
+  /** The index of the log entry. */
   readonly epochIndex: number;
-  /** Of the command in the entry, from 0. */
+  /** The position of the command in the entry, from 0. */
   readonly epochPosition: number;
 }
 
-/** What a session is given when it is opened, and its client is told. */
+/** The slot assigned to a session when it opens. It is returned to the client. */
 export interface SessionSlot extends Epoch {
-  /** The lowest that was free, from 0. */
+  /** The lowest slot that was free, from 0. */
   readonly slot: number;
 }
 
 /**
- * A slot and whose it is. With the first 8 bytes of the session's id, as two signed words: a cluster that has
- * lost entries uses their indexes again, and with them their epochs.
+ * A slot, its epoch, and the first 8 bytes of the session id as two signed words. The id bytes are needed
+ * because a cluster that has lost entries reuses their indexes, and therefore their epochs.
  */
 export interface SlotClaim extends SessionSlot {
   readonly firstIdWord: number;
   readonly secondIdWord: number;
 }
 
-/** What a command must say to be taken for one of the session with this id. */
+/** Builds the claim that a command must carry to be accepted for the session with this id. */
 export function claimOf(id: SessionId, slot: number, { epochIndex, epochPosition }: Epoch): SlotClaim {
   const bytes = fromByteString(id);
   const firstIdWord = signedWordAt(bytes, 0);
@@ -65,12 +77,12 @@ export function claimOf(id: SessionId, slot: number, { epochIndex, epochPosition
   return { slot, epochIndex, epochPosition, firstIdWord, secondIdWord };
 }
 
-/** Names the session by its slot. Never with sequence 1. */
+/** A session header that identifies the session by slot. Never used with sequence 1. */
 export interface SlotStamp extends SlotClaim, Sequenced {}
 
 /**
- * How a client's write is recognised however often it is sent (dissertation §6.3), and in whichever of the
- * two ways each copy names its session.
+ * The session header of a write. It identifies retries of the same write (Raft dissertation §6.3), even if
+ * one copy names the session by id and another by slot.
  */
 export type SessionStamp = IdStamp | SlotStamp;
 
@@ -83,7 +95,7 @@ export interface PutOperation {
   readonly key: ByteString;
   readonly value: Uint8Array;
   readonly condition?: Condition;
-  /** The key is deleted when this lease ends. Absent: the key has none, also if it had one before. */
+  /** The key is deleted when this lease ends. If absent, the key is detached from any lease it had. */
   readonly leaseId?: LeaseId;
 }
 
@@ -108,7 +120,7 @@ export interface KeySpan {
 
 export type Relation = '=' | '!=' | '<' | '>';
 
-/** What is compared of a key, or of every key that a span has; 0 for a key that does not exist. */
+/** Compares a number of one key, or of every key in a span. The number is 0 for a missing key. */
 export interface CompareNumber {
   readonly kind: 'version' | 'createRevision' | 'modRevision' | 'leaseId';
   readonly of: ByteString | KeySpan;
@@ -116,7 +128,7 @@ export interface CompareNumber {
   readonly number: number;
 }
 
-/** As `CompareNumber`, byte by byte; a key that does not exist has no value, and none holds of it. */
+/** Like `CompareNumber`, but compares the value bytewise. Every comparison is false for a missing key. */
 export interface CompareValue {
   readonly kind: 'value';
   readonly of: ByteString | KeySpan;
@@ -125,8 +137,8 @@ export interface CompareValue {
 }
 
 /**
- * No key of the span was written or deleted after the revision `since`. Holds only as long as that can be
- * told from `kvLimits.transactionSinceMax` writes, or as many keys and deleted keys.
+ * True if no key in the span was written or deleted after revision `since`. False if deciding that would take
+ * more than `kvLimits.transactionSinceMax` writes and also more than that many keys and tombstones.
  */
 export interface CompareUnchanged {
   readonly kind: 'unchanged';
@@ -136,26 +148,27 @@ export interface CompareUnchanged {
 
 export type Compare = CompareNumber | CompareValue | CompareUnchanged;
 
-/** Within a transaction: the key as the steps before this one left it. */
+/** Reads a key in a transaction. It sees the writes of earlier steps. */
 export interface GetStep {
   readonly kind: 'get';
   readonly key: ByteString;
 }
 
-/** As `GetStep`, of the first `limit` keys of a span. */
+/** Like `GetStep`, for the first `limit` keys of a span. */
 export interface RangeStep extends KeySpan {
   readonly kind: 'range';
   /** 1 or more. */
   readonly limit: number;
   readonly reverse: boolean;
-  /** Leave the values out (empty). */
+  /** Return empty values. */
   readonly keysOnly: boolean;
 }
 
 /**
- * Changes the value that a key had before the transaction. Numbers are text: a sign and up to 18 digits; a
- * key that does not exist is incremented from 0, and becomes the operand otherwise. The whole transaction has
- * no effect where it cannot be done (mutations.ts). The key keeps its lease.
+ * An atomic update of the value that the key had before the transaction. Numbers are decimal text: an
+ * optional minus sign and up to 18 digits. A missing key counts as 0 for `increment` and takes the operand
+ * otherwise. If the update is impossible (mutations.ts), the whole transaction has no effect. The key keeps
+ * its lease.
  */
 export interface MutateStep {
   readonly kind: 'mutate';
@@ -164,16 +177,16 @@ export interface MutateStep {
   readonly operand: Uint8Array;
 }
 
-/** Writes a key that nobody has: the prefix, then when it was written (stamps.ts). */
+/** Creates a unique sequential key: the prefix followed by the position of the write (stamps.ts). */
 export interface PutStampedStep {
   readonly kind: 'putStamped';
   readonly prefix: ByteString;
   readonly value: Uint8Array;
-  /** As of a put. */
+  /** As in `PutOperation`. */
   readonly leaseId?: LeaseId;
 }
 
-/** A put or delete in a transaction has no condition of its own: that is what compares are for. */
+/** A put or delete in a transaction has no condition of its own. Use the transaction's compares. */
 export type TransactionStep =
   | PutOperation
   | DeleteOperation
@@ -185,8 +198,8 @@ export type TransactionStep =
   | TransactionOperation;
 
 /**
- * All compares hold of the state before the whole command: the steps of `success` are done, else those of
- * `failure`; all at one revision, and none of it is seen before the last one is done.
+ * Runs the `success` steps if all compares are true, and the `failure` steps otherwise. Compares see the
+ * state before the whole command. All writes share one revision and become visible together.
  */
 export interface TransactionOperation {
   readonly kind: 'transaction';
@@ -195,12 +208,12 @@ export interface TransactionOperation {
   readonly failure: readonly TransactionStep[];
 }
 
-/** Ends the session of the stamp, forgetting its outcomes. */
+/** Closes the session that sends it and discards the session's cached results. */
 export interface CloseSessionOperation {
   readonly kind: 'closeSession';
 }
 
-/** Forgets history before a revision. Its outcome is CONFLICT when that is above the newest. */
+/** Compacts history before a revision. The result is CONFLICT if that revision is in the future. */
 export interface CompactOperation {
   readonly kind: 'compact';
   readonly revision: Revision;
@@ -213,29 +226,29 @@ export interface RaiseRevisionOperation {
   readonly revision: Revision;
 }
 
-/** A lease begins: what is written under it is deleted when nobody has kept it for its time. */
+/** Grants a lease. Keys attached to it are deleted if it is not renewed within its TTL. */
 export interface GrantLeaseOperation {
   readonly kind: 'grantLease';
-  /** Its outcome is CONFLICT when there is such a lease already. */
+  /** The result is CONFLICT if a lease with this id exists. */
   readonly leaseId: LeaseId;
   readonly ttlMs: number;
 }
 
-/** Each of these leases that exists begins its time anew; the outcome counts them. */
+/** Renews each of these leases that exists. The result counts the renewed leases. */
 export interface KeepLeasesOperation {
   readonly kind: 'keepLeases';
   readonly leaseIds: readonly LeaseId[];
 }
 
-/** Ends a lease before its time; its keys are deleted at one revision. */
+/** Revokes a lease and deletes its keys in one revision. */
 export interface RevokeLeaseOperation {
   readonly kind: 'revokeLease';
   readonly leaseId: LeaseId;
 }
 
 /**
- * The write is done only while the key is the one that was created at this revision: while a lock is still
- * held by whoever had it then. So nothing can be written under a lock that was lost.
+ * A fencing guard. The write is applied only if the key exists with this create revision, that is, while the
+ * same holder still owns the lock. A client that has lost its lock therefore cannot write.
  */
 export interface Guard {
   readonly key: ByteString;
@@ -265,11 +278,13 @@ export interface ClientCommand {
   readonly session: SessionStamp;
   readonly operation: ClientOperation;
   readonly guard?: Guard | undefined;
-  /** Said by the leader, never by the client itself. Absent: an anonymous command. */
+  /** Set by the leader, never by the client. Absent for an anonymous command. */
   readonly principal?: PrincipalName | undefined;
 }
 
-/** Whoever makes commands by the thousand makes them here: V8 is quick with objects of one shape. */
+/**
+ * Creates a client command. Hot paths use this function so that all commands have the same V8 object shape.
+ */
 export function clientCommand(
   session: SessionStamp,
   operation: ClientOperation,
@@ -279,26 +294,32 @@ export function clientCommand(
   return { kind: 'client', session, operation, guard, principal };
 }
 
-/** From the leader: what is over by the cluster time of the entry ends, in every table; apply looks again. */
+/**
+ * Proposed by the leader: expires whatever is due at the entry's cluster time, in every table. Apply rechecks
+ * the deadlines.
+ */
 export interface ExpireTablesCommand {
   readonly kind: 'expireTables';
 }
 
-/** From the leader: the state goes to this format level (format-level.ts), and never down. */
+/**
+ * Proposed by the leader: upgrades the state to this format level (format-level.ts). The level never
+ * decreases.
+ */
 export interface RaiseFormatCommand {
   readonly kind: 'raiseFormat';
   readonly level: number;
 }
 
-/** From the leader: history has grown older, or larger, than it is to be kept. As `CompactOperation`. */
+/** Proposed by the leader when history exceeds its retention age or size. Acts like `CompactOperation`. */
 export interface CompactHistoryCommand {
   readonly kind: 'compactHistory';
   readonly revision: Revision;
 }
 
 /**
- * From the leader: leases whose time is over by the cluster time of the entry end, the oldest deadline first,
- * as many as a command may touch keys of; apply looks again.
+ * Proposed by the leader: expires the leases that are due at the entry's cluster time, oldest deadline first,
+ * up to the key limit of one command. Apply rechecks the deadlines.
  */
 export interface ExpireLeasesCommand {
   readonly kind: 'expireLeases';
@@ -307,16 +328,16 @@ export interface ExpireLeasesCommand {
 export type Command =
   ClientCommand | ExpireTablesCommand | RaiseFormatCommand | CompactHistoryCommand | ExpireLeasesCommand;
 
-/** Commands that only a leader makes. */
+/** Commands that only a leader proposes. */
 export type LeaderCommand = Exclude<Command, ClientCommand>;
 
-/** Times of an entry, from its header. */
+/** The timestamps in an entry's header. */
 export interface EntryTimes {
   readonly clusterTimeMs: number;
   readonly wallTimeMs: number;
 }
 
-/** What became of a command that was executed. */
+/** The result codes of an executed command. */
 export type KeptCode =
   | 'OK'
   | Extract<
@@ -327,13 +348,13 @@ export type KeptCode =
       | 'LEASE_NOT_FOUND'
       | 'LEASE_LIMIT'
       | 'GUARD_FAILED'
-      /** A lease belongs to somebody else. */
+      /** The lease belongs to another principal. */
       | 'DENIED'
     >;
 
 /**
- * Why a command was not executed, which tells only of its session and of the format level; not kept, so the
- * same request may meet another verdict.
+ * The reasons why a command is rejected without being executed. They depend only on its session and the
+ * format level. They are not cached, so a retry may get a different result.
  */
 export type RefusalCode = Extract<
   ErrorCode,
@@ -341,32 +362,32 @@ export type RefusalCode = Extract<
   | 'SESSION_EXPIRED'
   | 'SESSION_LIMIT'
   | 'UNSUPPORTED'
-  /** The session belongs to somebody else. */
+  /** The session belongs to another principal. */
   | 'DENIED'
 >;
 
 /**
- * What became of one command. Stored per session as it is, so it stays small: at most 64 bytes.
- * `revision`: the store's revision after the command (for a conflict: at which the condition was judged).
+ * The result of one command. Sessions store it as is, so it is limited to 64 bytes. `revision` is the store's
+ * revision after the command; for a conflict, the revision at which the condition was evaluated.
  */
 export interface ResultOf<C extends KeptCode | RefusalCode> {
   readonly code: C;
   readonly revision: Revision;
   /**
-   * Keys deleted by a delete or with a lease, keys written or deleted by a transaction, leases that were
-   * kept; 0 for others. For TOO_LARGE: the keys found in the range, at least the limit. For a transaction
-   * with INVALID_ARGUMENT, LEASE_NOT_FOUND, LEASE_LIMIT or DENIED for a lease: the place of the step that
-   * cannot be done, among those on the way that was taken, from 0.
+   * The number of keys deleted by a delete or with a lease, of keys written or deleted by a transaction, or
+   * of leases renewed; otherwise 0. For TOO_LARGE: the keys found in the range, at least the limit. For a
+   * transaction that fails with INVALID_ARGUMENT, LEASE_NOT_FOUND, LEASE_LIMIT or DENIED for a lease: the
+   * index of the failing step among the steps of the branches taken, from 0.
    */
   readonly count: number;
   /**
-   * Of a transaction: the way it took, one byte for each transaction in it that was reached, in their order:
-   * 1 where all compares held, else 0.
+   * The branches that a transaction took: one byte for each transaction reached, nested ones included, in
+   * order. The byte is 1 if all compares were true, else 0.
    */
   readonly path?: ByteString;
 }
 
-/** Of a command that was executed: its session keeps it for those who ask again. */
+/** The result of an executed command. Its session caches it for retries. */
 export type KeptResult = ResultOf<KeptCode>;
 export type CommandResult = KeptResult | ResultOf<RefusalCode>;
 
@@ -374,75 +395,83 @@ export type CommandResult = KeptResult | ResultOf<RefusalCode>;
 export interface KeyRecord {
   readonly key: ByteString;
   readonly value: Uint8Array;
-  /** Revision of the put that brought the key into being. */
+  /** The revision of the put that created the key. */
   readonly createRevision: Revision;
   /** Revision of this version. */
   readonly modRevision: Revision;
-  /** 1 for the put that created it, one more with each put since. */
+  /** 1 for the put that created the key, incremented by each later put. */
   readonly version: number;
   /** 0: no lease. */
   readonly leaseId: LeaseId;
 }
 
-/** A version that was written, or a deletion, which has no value and the numbers 0 but for its revision. */
+/** A put or a deletion. A deletion has an empty value, and all its numbers except its revision are 0. */
 export interface ChangeRecord extends KeyRecord {
   readonly deleted: boolean;
-  /** Place among what the same revision wrote, from 0. */
+  /** The position of the write within its revision, from 0. */
   readonly sub: number;
 }
 
-/** Limits of the store, the same on every node: part of the format, not of the configuration. */
+/**
+ * The limits of the store. They are part of the format and cannot be configured, so all nodes agree on them.
+ */
 export const kvLimits = {
   keyBytesMax: 4_096,
   valueBytesMax: 1_048_576,
-  /** Keys, and bytes of keys, that one command may touch. */
+  /** The number of keys, and their total bytes, that one command may touch. */
   commandKeysMax: 10_000,
   commandBytesMax: 8 * 1_048_576,
-  /** Compares and steps of one transaction, those of the transactions in it included. */
+  /** Compares and steps in one transaction, including nested transactions. */
   transactionOperationsMax: 12_000,
-  /** Transactions in one command, itself included, and how deep one may be in another. */
+  /** Transactions in one command, including the outermost, and their nesting depth. */
   transactionsMax: 64,
   transactionDepthMax: 4,
-  /** Keys, values and numbers of a transaction, as bytes of its command. */
+  /** The encoded size of a transaction's keys, values and numbers. */
   transactionBytesMax: 2 * 1_048_576,
-  /** Keys and values that one transaction may read, for its compares and its steps together, bytes. */
+  /** Bytes of keys and values that one transaction may read, in compares and steps together. */
   transactionReadBytesMax: 2 * 1_048_576,
   /** How often the compares and steps of one transaction may use a key, over all of its keys. */
   transactionKeyUsesMax: 30_000,
   /** Spans that one transaction compares, reads or deletes. */
   transactionRangesMax: 256,
-  /** What a key that says when it was written has behind its prefix. */
+  /** The length of the suffix that a sequential key adds to its prefix. */
   stampBytes: 20,
-  /** Writes since its revision, or keys and deleted keys of its span, by which `unchanged` can be told. */
+  /**
+   * The most that an `unchanged` compare examines: writes since its revision, or keys and tombstones in its
+   * span.
+   */
   transactionSinceMax: 10_000,
-  /** A session without a write for this long, in cluster time, ends. */
+  /** A session expires after this much cluster time without a write. */
   sessionLifeMs: 60_000,
-  /** How far a session's creation time may lie ahead of the cluster time of the entry that would open it. */
+  /** How far a session's creation time may be ahead of the cluster time of the entry that opens it. */
   sessionAheadMsMax: 300_000,
-  /** Open sessions, and so the slots that there are. */
+  /** The number of open sessions, and therefore of slots. */
   sessionsMax: 10_000,
-  /** Outcomes kept above acknowledgedThrough in one session; also how far sequences may run ahead of it. */
+  /** Results cached above `acknowledgedThrough` in one session, and how far sequences may run ahead of it. */
   sessionWindow: 4_096,
   /** Estimated bytes of the whole session table. */
   sessionTableBytesMax: 64 * 1_048_576,
   /**
-   * Outcomes that a session may hold also when the table is full; all sessions together at most as much
-   * again.
+   * Results that a session may cache even when the table is full. Over all sessions, this at most doubles the
+   * table's size.
    */
   sessionOutcomesAlways: 64,
-  /** How long a lease lives without being kept, in cluster time. */
+  /** The bounds of a lease's TTL, in cluster time. */
   leaseTtlMsMin: 1_000,
   leaseTtlMsMax: 30 * 24 * 3_600_000,
   leasesMax: 100_000,
-  /** Keys of one lease, and bytes of them: they are deleted together. */
+  /**
+   * The number of keys on one lease, and their total bytes. They are limited because they are deleted
+   * together.
+   */
   leaseKeysMax: 10_000,
   leaseKeyBytesMax: 4 * 1_048_576,
   /** Estimated bytes of all leases with their keys. */
   leaseTableBytesMax: 128 * 1_048_576,
-  /** Leases that one command keeps. */
+  /** Leases that one command may renew. */
   keptLeasesMax: 1_000,
   /** The highest revision that `raiseRevision` accepts. Leaves 2^51 revisions for writes and restores. */
   raisedRevisionMax: 3 * 2 ** 51,
-  /** Room for the URI of any identity. */
+  /** Large enough for any identity URI. */
   principalBytesMax: 160,
 } as const;

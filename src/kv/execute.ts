@@ -1,7 +1,8 @@
-// One entry's commands, one after the other: who sent it and whether it ran before (sessions), what it does
-// (its rule in the registry of operations), and what of both goes into the state hash. Must never execute a
-// command twice, must leave no trace of a command that waits for a range, and must give a command above the
-// state's format level no effect. Source: dissertation §6.3.
+// Executes the commands of one entry in order: checks the session for a duplicate, runs the operation's rule,
+// and adds the outcome to the state hash (Raft dissertation §6.3).
+//
+// A command is never executed twice. A command that waits for a range fetch leaves no trace, and a command
+// above the state's format level has no effect.
 
 import { defined } from '../base/assert.js';
 import type {
@@ -20,7 +21,7 @@ import type { OperationRule, Scope } from './operations/rule.js';
 import type { Run } from './run.js';
 import { isSound, type Session, type Verdict } from './tables/sessions.js';
 
-// Part of the state hash, so they never change.
+// These numbers are part of the state hash and must never change.
 const codeNumbers: Readonly<Record<CommandResult['code'], number>> = {
   OK: 0,
   CONFLICT: 1,
@@ -44,8 +45,8 @@ export class Executor {
   }
 
   /**
-   * One command in full; or `undefined`: without any effect when `run.needed` must be provided first, else
-   * with a part of its effects, which go on with the next call.
+   * Executes a command. Returns `undefined` if it must be called again: either `run.needed` must be fetched
+   * first and nothing has changed, or the command is partly applied and continues with the next call.
    */
   execute(run: Run, command: Command): CommandResult | undefined {
     return command.kind === 'client' ? this.executeClient(run, command) : this.executeLeader(run, command);
@@ -70,7 +71,7 @@ export class Executor {
     const rule = operationRules[operation.kind];
     run.principal = this.isKnownTo(run, 'principal') ? command.principal : undefined;
     if (run.writingFor !== undefined) return this.write(run, command, rule, run.writingFor);
-    // Unsound stamps are nobody's: never executed, no session touched.
+    // A command with a malformed session header is never executed and touches no session.
     const sound = isSound(stamp);
     let verdict: Verdict = sound
       ? sessions.judge(stamp, run.clusterTimeMs, rule.endsSession, run.principal)
@@ -114,7 +115,7 @@ export class Executor {
     return this.note(run, command, session, result);
   }
 
-  /** What became of the command goes into the state hash. */
+  /** Adds the command's result to the state hash. */
   private note(
     run: Run,
     { session: { sequence } }: ClientCommand,
@@ -128,24 +129,26 @@ export class Executor {
     return result;
   }
 
-  /** By the state's level, never by what a header says: all replicas must come to the same verdict. */
+  /** Uses the state's format level, never the level in an entry header, so that all replicas decide alike. */
   private isKnownTo(run: Run, kind: keyof CommandLevels): boolean {
     return this.scope.software.commandLevels[kind] <= run.formatLevel;
   }
 
-  /** Of a session that the command at the position opens; `undefined`: sessions get no slots yet. */
+  /**
+   * The epoch of a session opened by the current command, or `undefined` if the format level has no slots.
+   */
   private epochOf(run: Run): Epoch | undefined {
     if (!this.isKnownTo(run, 'sessionSlot')) return undefined;
     return { epochIndex: run.index, epochPosition: run.results.length };
   }
 
-  /** Whether the lock that guards the command is held as it was when the command was made. */
+  /** Whether the lock that guards the command still has the same holder. */
   private isGuardHeld({ guard }: ClientCommand): boolean {
     if (guard === undefined) return true;
     return existingOf(this.scope.layers.head(guard.key))?.createRevision === guard.createRevision;
   }
 
-  /** Whether all that the command needs of the store's ranges is there. Sets `run.needed` otherwise. */
+  /** Whether all ranges that the command needs have been fetched. If not, sets `run.needed`. */
   private isLoaded(run: Run, operation: ClientOperation, rule: OperationRule<ClientOperation>): boolean {
     if (rule.needs === undefined) return true;
     const needed = rule.needs(this.scope, run, operation);

@@ -1,25 +1,26 @@
-// Format levels: the replicated state has a number, and every command belongs to the level that introduced
-// it. A cluster takes a command only once `raiseFormat` has brought its state to that level, which every
-// member's software must know by then. A level that was released never changes what it means, and the level
-// of a command never changes: replicas of different versions judge by both.
+// Format levels version the replicated state. Every command belongs to the level that introduced it, and is
+// accepted only after `raiseFormat` has upgraded the state to that level, which every member must support by
+// then. The meaning of a released level and the level of a command never change, because replicas of
+// different versions rely on both.
 
 import { KvorumError } from '../base/errors.js';
 import type { ClientCommand, ClientOperation, Command, TransactionOperation } from './commands.js';
 
-/** What a command of a kind may have since a later level than its kind. */
+/** Command features that were introduced at a later level than the command itself. */
 export type LaterPart = 'putWithLease' | 'guard';
 
 /**
- * What can be refused for the level of the state: the operations of clients and their later parts, the
- * commands of leaders.
+ * Everything that can be rejected because of the format level: client operations, their later features, and
+ * leader commands.
  */
 export type LevelledKind = ClientOperation['kind'] | LaterPart | Exclude<Command['kind'], 'client'>;
 
 /**
- * `principal`: what the leader adds to a command. Below its level it adds none, and refuses nothing.
- * `sessionSlot`: what a session is given when it is opened, and commands that name it by that.
- * `deadlinePages`: how the deadlines of leases that are kept are stored.
- * `distinctKeys`: a key counts once towards the limit of a transaction, however often it is used.
+ * The format level of each command, and of these features:
+ * `principal`: the leader adds the sender to each command. Below this level it adds none and denies nothing.
+ * `sessionSlot`: sessions get a slot when they open, and commands can name them by it.
+ * `deadlinePages`: the deadlines of renewed leases are stored in pages.
+ * `distinctKeys`: a key counts once towards a transaction's limit, however often it is used.
  */
 export type CommandLevels = Readonly<
   Record<LevelledKind | 'principal' | 'sessionSlot' | 'deadlinePages' | 'distinctKeys', number>
@@ -29,12 +30,12 @@ export type CommandLevels = Readonly<
 export const formatLevels = { min: 1, max: 7 } as const;
 
 /**
- * Software of a lower level takes the members of the formation for those of all times. Entries about the
- * members are of no level themselves: whoever is lost must be replaceable before the cluster is raised.
+ * Software below this level assumes that the bootstrap members never change. Membership entries themselves
+ * have no level, because a lost member must be replaceable before the cluster is upgraded.
  */
 export const memberChangesLevel = 5;
 
-/** The level that introduced each command. Levels of a kind are the same in all software that knows it. */
+/** The level that introduced each command. It is the same in every version that knows the command. */
 export const commandLevels: CommandLevels = {
   put: 1,
   delete: 1,
@@ -58,9 +59,9 @@ export const commandLevels: CommandLevels = {
   expireLeases: 3,
 };
 
-/** What a process can work with: its own constants, or others where a test lets versions meet. */
+/** The format levels that a process supports. Mixed-version tests substitute their own values. */
 export interface Software {
-  /** A state of a higher level is not touched. */
+  /** State at a higher level is left untouched. */
   readonly formatLevelMax: number;
   readonly commandLevels: CommandLevels;
 }
@@ -68,8 +69,8 @@ export interface Software {
 export const thisSoftware: Software = { formatLevelMax: formatLevels.max, commandLevels };
 
 /**
- * What of a command came latest, by which the level is judged that it needs: its kind, or something that
- * commands of the kind may have since.
+ * The most recently introduced feature that a command uses. It determines the format level that the command
+ * needs.
  */
 export function newestPartOf(
   { operation, guard }: Pick<ClientCommand, 'operation' | 'guard'>,
@@ -100,8 +101,8 @@ function hasLeases({ success, failure }: TransactionOperation): boolean {
 }
 
 /**
- * Throws `FORMAT` for a level above the software's: no damage, and nothing is repaired. `what`: the part of
- * the message before the level.
+ * Throws `FORMAT` for a level that the software does not support. This is not corruption and triggers no
+ * repair. `what` is the part of the message before the level.
  */
 export function checkKnownLevel(
   level: number,

@@ -1,11 +1,13 @@
-// A cache of the newest state of keys that were read or written lately, with their values. It is two arrays
-// of bytes and no objects: as objects a key took 220 bytes, several times that until they were collected, and
-// every collection of garbage went over all of them. Must never hold anything but the newest state of a key,
-// and must decide nothing: a state machine that knows no key, as after each start, comes to the same results.
+// The key cache: the latest state and value of recently used keys. It is stored in two flat arrays, because
+// as objects each key took 220 bytes, several times that until collected, and every garbage collection had to
+// visit them all.
 //
-// Records lie one behind the other in a ring, and the oldest make room unless they were asked for since the
-// last round (the clock algorithm). An index leads to them, in which a key can be in one bucket only. A full
-// bucket forgets a key, so keys that were chosen to collide cost reads of the store and nothing else.
+// The cache holds only the latest state of a key and never affects results: a state machine with an empty
+// cache, as after a restart, computes the same.
+//
+// Records are stored consecutively in a ring. The oldest are evicted unless they were used since the last
+// pass (the clock algorithm). A hash index maps each key to exactly one bucket. A full bucket evicts a key,
+// so keys chosen to collide only cause more store reads.
 
 import {
   hasByteString,
@@ -17,39 +19,39 @@ import {
 } from '../base/bytes.js';
 import { headBytes, readHead, writeHead, type Head } from './records/schema.js';
 
-// A record: u32 its length, u32 its slot, u32 length of the key, u8 asked for in this round, u8 has its
-// value; then key, head, value, and perhaps room that is left from an earlier state.
+// Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 has value; then the
+// key, head and value, and possibly unused space left from an earlier state.
 const slotAt = 4;
 const keyLengthAt = 8;
 const isUsedAt = 12;
 const hasValueAt = 13;
 const keyAt = 14;
 
-/** A slot is two words: the hash of a key, and where its record is plus 1; 0 when it is free. */
+/** A slot is two words: the key's hash, and the offset of its record plus 1 (0 if the slot is free). */
 const slotWords = 2;
-/** Eight slots: one line of a processor's cache. */
+/** Eight slots, which is one CPU cache line. */
 const bucketWords = 16;
-/**
- * Of all bytes there is one bucket for so many: with the smallest records two thirds of the slots are used.
- */
+/** One bucket per this many cache bytes. With the smallest records, two thirds of the slots are in use. */
 const bytesPerBucket = 512;
 const none = -1;
 
-/** What a key that has a place may take without asking, for its value or unused. More is for newcomers. */
+/** Bytes that a cached key may take for its value or as slack without passing admission again. */
 const allowanceBytes = 4_096;
-/** One that takes more than this part of the cache is read from the store each time. */
+/** A value larger than this fraction of the cache is always read from the store. */
 const valueShareMax = 1 / 32;
-/** It takes no more until this much is full, or too little for a value: most stores are small. */
+/**
+ * The initial size. Most stores are small, so the cache grows only when this is full or too small for a
+ * value.
+ */
 const firstBytesMax = 131_072;
 /**
- * Where there is no room, every seventh newcomer gets a place. Of more keys than there is room for, asked
- * for in turn, each would otherwise push out another one that is asked for sooner than itself: all that
- * work, and never one that is still there.
+ * A full cache admits every seventh new key. Otherwise a cyclic scan over more keys than fit would always
+ * evict a key that is needed sooner, and never get a hit.
  */
 const newcomersPerPlace = 7;
 /**
- * While room is made for a record, those in use get another round: as many bytes of them as it is long, and
- * so many more. When all are in use, it must not take long.
+ * Bounds the work of one eviction when all records are in use: recently used records get a second chance only
+ * up to the new record's length plus this many bytes.
  */
 const sparedBytesMax = 8_192;
 
@@ -57,13 +59,13 @@ export class KnownKeys {
   private readonly bytesMax: number;
   private ring: Ring;
 
-  /** `bytesMax`: of records and index together; 0 keeps nothing. */
+  /** `bytesMax` covers records and index together. 0 disables the cache. */
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
     this.ring = new Ring(Math.min(bytesMax, firstBytesMax));
   }
 
-  /** Of the index, and of the part of the ring that records have reached. */
+  /** The size of the index plus the part of the ring that has been written. */
   get usedBytes(): number {
     return this.ring.usedBytes;
   }
@@ -76,7 +78,7 @@ export class KnownKeys {
     return readHead(ring.records, at + keyAt + key.length);
   }
 
-  /** A copy of the value of `head`, which is the newest state of the key, if that is here. */
+  /** Returns a copy of the key's value if it is cached. `head` must be the key's latest state. */
   valueOf(key: ByteString, head: Head): Uint8Array | undefined {
     const { ring } = this;
     const at = ring.find(key);
@@ -85,13 +87,13 @@ export class KnownKeys {
     return pooledCopy(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
 
-  /** This is the newest state of the key, as it was read or is written. To be told of every write. */
+  /** Records the latest state of a key. Must be called for every write. */
   set(key: ByteString, head: Head): void {
     if (this.ring.isFull) this.grow();
     if (this.ring.find(key) !== none || this.ring.admits()) this.write(key, head, undefined);
   }
 
-  /** The value of the newest state, as it was read and compared with its check. */
+  /** Caches the value of the key's latest state. The caller has verified its checksum. */
   keepValue(key: ByteString, head: Head, value: Uint8Array): void {
     const at = this.ring.find(key);
     if (at === none || this.ring.records[at + hasValueAt] === 1) return;
@@ -118,20 +120,20 @@ export class KnownKeys {
   }
 }
 
-/** Where the records of keys are. A record counts as long as its slot leads to it. */
+/** The ring of records and its index. A record is live as long as its slot points to it. */
 class Ring {
   readonly bytes: number;
   readonly records: Buffer;
-  /** Each further record takes the room of others. */
+  /** Once the ring is full, each new record evicts others. */
   isFull = false;
   private readonly slots: Int32Array;
   private readonly buckets: number;
-  // Records of this round lie before `next`, those of the last one from `oldest` to `end`.
+  // Records of the current pass lie before `next`; those of the previous pass lie between `oldest` and `end`.
   private next = 0;
   private oldest = 0;
   private end = 0;
   private newcomers = 0;
-  // What was looked up last: a write asks for its key, and then changes it.
+  // The last lookup is remembered, because a write reads its key and then updates it.
   private lastKey: ByteString | undefined;
   private lastHash = 0;
   private lastSlot = none;
@@ -147,14 +149,14 @@ class Ring {
     return this.slots.byteLength + Math.max(this.next, this.end);
   }
 
-  /** Whether a key that is not here may have a place. */
+  /** Whether to admit a key that is not cached. */
   admits(): boolean {
     if (!this.isFull) return true;
     this.newcomers = (this.newcomers + 1) % newcomersPerPlace;
     return this.newcomers === 0;
   }
 
-  /** Where the record of the key is, or `none`. */
+  /** The offset of the key's record, or `none`. */
   find(key: ByteString): number {
     if (key !== this.lastKey) {
       this.lastKey = key;
@@ -164,12 +166,15 @@ class Ring {
     return this.lastSlot === none ? none : this.recordOf(this.lastSlot);
   }
 
-  /** A record for the key of at least this length. `none`: it is too long, and the key is forgotten. */
+  /**
+   * Returns the offset of a record for the key with at least this length. If it cannot fit, evicts the key
+   * and returns `none`.
+   */
   place(key: ByteString, length: number): number {
     const { records, slots } = this;
     const before = this.find(key);
     if (before !== none) {
-      // The room of a large value is not held by a key that is only written from now on.
+      // Release the space of a large value, since the key may only be written from now on.
       const spareBytes = wordAt(records, before) - length;
       if (spareBytes >= 0 && spareBytes <= allowanceBytes) return before;
       slots[this.lastSlot + 1] = 0;
@@ -205,7 +210,7 @@ class Ring {
     return none;
   }
 
-  /** A free one of its bucket; else that of a key which is not in use, if there is one. */
+  /** Picks a slot in the hash's bucket: a free one, else preferably one whose key was not used recently. */
   private slotFor(hash: number): number {
     const first = (hash % this.buckets) * bucketWords;
     const end = first + bucketWords;
@@ -216,7 +221,7 @@ class Ring {
     return first;
   }
 
-  /** Room for a record, which is no longer than the ring. */
+  /** Allocates space for a record, which must fit in the ring. */
   private take(length: number): number {
     let sparedBytes = 0;
     for (;;) {
@@ -236,7 +241,9 @@ class Ring {
     this.oldest = 0;
   }
 
-  /** The oldest record is forgotten, or becomes the newest. Returns its length then, else 0. */
+  /**
+   * Evicts the oldest record and returns 0, or gives it a second chance as the newest and returns its length.
+   */
   private passOldest(maySpare: boolean): number {
     const { records, slots, oldest: at } = this;
     const slot = wordAt(records, at + slotAt);

@@ -1,24 +1,24 @@
-// A cache of the keys below prefixes that commands ask for as a whole, and that have few keys, such as the
-// line at a lock. To read them from the store would take a third of the time of a write, on every replica.
-// Must never miss a key. It decides nothing: what is not here is read from the store.
+// The prefix cache: the complete key lists of small prefixes that commands read as a whole, such as a lock's
+// wait queue. Reading them from the store would cost a third of a write's time on every replica. A cached
+// list must never miss a key. The cache never affects results: a miss reads the store.
 
 import type { ByteString } from '../base/bytes.js';
 import type { KeySpan } from './commands.js';
 
-/** A prefix that is remembered ends with it, so that a write finds those of its key. */
+/** Only prefixes that end with this separator are cached, so a write can find all prefixes of its key. */
 const separator = '/';
-/** The next byte: where the span of such a prefix ends. */
+/** The byte after the separator, which ends the span of such a prefix. */
 const behind = '0';
 
-/** Separators in a prefix, at most: each write looks for all prefixes of its key. */
+/** The maximum number of separators in a prefix, because each write looks up every prefix of its key. */
 const depthMax = 16;
-/** Beyond them the prefix that was asked for first is forgotten. */
+/** Beyond this number, the oldest prefix is evicted. */
 const prefixesMax = 1_024;
-/** Under one prefix: more are read from the store. */
+/** A prefix with more keys is read from the store. */
 const keysMax = 128;
-/** Of all keys and prefixes; each counts under every prefix of its own. */
+/** The total size of keys and prefixes. A key counts once under each of its cached prefixes. */
 const bytesMax = 1_048_576;
-/** What one of them takes beside its bytes: estimated, Node 20. */
+/** The estimated overhead per key or prefix on Node 20. */
 const overheadBytes = 64;
 
 export class KnownPrefixes {
@@ -26,18 +26,18 @@ export class KnownPrefixes {
   private readonly prefixes = new Map<ByteString, Set<ByteString>>();
   private bytes = 0;
 
-  /** `cacheBytesMax`: of all that is kept in memory of the store; 0 keeps nothing. */
+  /** `cacheBytesMax` is the store's total cache budget. 0 disables the cache. */
   constructor(cacheBytesMax: number) {
     this.bytesMax = Math.min(bytesMax, cacheBytesMax);
   }
 
-  /** The keys of a span that exist now, ascending; `undefined` when that is not known. */
+  /** The live keys of a span in ascending order, or `undefined` if the span is not cached. */
   keysOf(span: KeySpan): readonly ByteString[] | undefined {
     const keys = this.prefixes.get(span.start);
     return keys === undefined || prefixOf(span) === undefined ? undefined : [...keys].sort();
   }
 
-  /** All keys of a span that exist now, as they were just read. */
+  /** Caches the complete list of live keys that was just read for a span. */
   read(span: KeySpan, keys: readonly ByteString[]): void {
     const prefix = prefixOf(span);
     if (prefix === undefined || keys.length > keysMax || this.bytesMax === 0) return;
@@ -47,7 +47,7 @@ export class KnownPrefixes {
     this.makeRoom();
   }
 
-  /** The key exists from now on, or does not any more. */
+  /** Records that a key was written or deleted. */
   written(key: ByteString, exists: boolean): void {
     if (this.prefixes.size === 0) return;
     let at = key.indexOf(separator);
@@ -79,7 +79,7 @@ export class KnownPrefixes {
   }
 }
 
-/** Of a span that is all keys under a prefix that can be remembered. */
+/** The prefix whose keys are exactly this span, if it is cacheable. */
 function prefixOf({ start, end }: KeySpan): ByteString | undefined {
   if (!start.endsWith(separator) || end !== start.slice(0, -1) + behind) return undefined;
   return start.split(separator).length - 1 <= depthMax ? start : undefined;

@@ -1,7 +1,7 @@
-// One group in the making, or on its way to the store: the versions of some seconds, in the order of history.
-// Small ones are kept as the bytes of their records, in blocks that later layers use again. As objects they
-// lived just long enough to be moved to V8's old generation, 700 bytes of garbage there for each put. Must
-// never give out a view into a block, but to the batch that is written of it.
+// A memtable: a few seconds of versions in revision order, which are flushed to the store as one batch. Small
+// versions are stored as encoded records in blocks that later memtables reuse. As objects they would live
+// just long enough to reach V8's old generation, leaving 700 bytes of garbage there per put. Because blocks
+// are reused, only the flush batch may receive views into them.
 
 import { lowerBound, pooledBytes, wordAt, writeWord, type ByteString } from '../base/bytes.js';
 import type { KeySpan, Revision } from './commands.js';
@@ -34,34 +34,34 @@ import {
 } from './records/version-record.js';
 import type { StoreOperation } from './store.js';
 
-/**
- * Unsorted new keys of a layer are searched one by one up to this many; beyond, they are merged into the
- * sorted ones.
- */
+/** Up to this many new keys are kept unsorted and searched linearly. More are merged into the sorted keys. */
 const freshKeysMax = 256;
-/** What a version takes on the way to the store beside its key (twice) and value, bytes. */
+/** The bytes that a version adds to a flush, in addition to its key (twice) and value. */
 const versionOverheadBytes = 160;
 
 const blockBytes = 65_536;
-/** A version with a larger value stays as it is: to copy that for each reader costs more than an object. */
+/** A version with a larger value stays an object, because copying it for each reader would cost more. */
 const packedValueBytesMax = 1_024;
-/** Blocks that wait for the next layers: 16 MiB. */
+/** The size of the pool of reusable blocks: 16 MiB. */
 const spareBlocksMax = 256;
 
-// A version in a block: u32 where its record of `V/` begins, u32 where that ends, its record of `L/`, which
-// gets its check when it is written, then that of `V/`.
+// Layout of a version in a block: u32 start of its `V/` record, u32 end of that record, its `L/` record
+// (whose checksum is added at flush time), then the `V/` record.
 const endAt = 4;
 const headAt = 8;
 
-/** A version, or where it is: the number of its block times `blockBytes`, and its place in that. */
+/**
+ * A version object, or the address of a packed version: block number times `blockBytes`, plus the offset in
+ * the block.
+ */
 type Kept = Version | number;
 
 export class Layer {
-  /** Estimated bytes of this layer's part of the batch. */
+  /** The estimated size of this memtable in the flush batch. */
   bytes = 0;
   private readonly spareBlocks: Buffer[];
   private readonly blocks: Buffer[] = [];
-  /** Of the last block. */
+  /** Bytes used in the last block. */
   private usedBytes = blockBytes;
   // Three columns of one table, ascending by revision and sub.
   private readonly revisions: Revision[] = [];
@@ -69,13 +69,13 @@ export class Layer {
   private readonly versions: Kept[] = [];
   /** The newest version or tombstone of each key. */
   private readonly heads = new Map<ByteString, Kept>();
-  /** Keys whose newest state is a tombstone, or that had one, whose `T/` may be in the store. */
+  /** Keys that have or had a tombstone, so the store may hold a `T/` record for them. */
   private readonly onceDeleted = new Set<ByteString>();
   /** Invariant: `sorted` and `fresh` together are the keys of `heads`, each once. */
   private sorted: ByteString[] = [];
   private fresh: ByteString[] = [];
 
-  /** `spareBlocks`: shared by all layers of a state machine. */
+  /** `spareBlocks` is shared by all memtables of a state machine. */
   constructor(spareBlocks: Buffer[]) {
     this.spareBlocks = spareBlocks;
   }
@@ -84,7 +84,7 @@ export class Layer {
     return this.revisions[0];
   }
 
-  /** Only to the newest layer. */
+  /** Must be called only on the active memtable. */
   add(version: Version): void {
     const { key, valueBytes } = version;
     const kept = valueBytes > packedValueBytesMax ? version : this.pack(version);
@@ -98,18 +98,18 @@ export class Layer {
     this.bytes += versionOverheadBytes + 2 * key.length + valueBytes;
   }
 
-  /** The key that was added had a tombstone, whose `T/` an earlier group may have written. */
+  /** Notes that the key just added had a tombstone, whose `T/` record an earlier flush may have written. */
   clearTombstone(key: ByteString): void {
     this.onceDeleted.add(key);
   }
 
-  /** The newest state that it has of a key. */
+  /** The key's latest state in this memtable. */
   head(key: ByteString): Head | undefined {
     const kept = this.heads.get(key);
     return kept === undefined ? undefined : this.headOf(kept);
   }
 
-  /** The same with its value and its predecessor. */
+  /** Like `head`, with the value and the link to the previous version. */
   newest(key: ByteString): Version | undefined {
     const kept = this.heads.get(key);
     return kept === undefined ? undefined : this.versionOf(kept);
@@ -121,14 +121,16 @@ export class Layer {
     return this.versionOf(this.versions[at] as Kept);
   }
 
-  /** In their order, those behind a place and through a revision; adds at most `limit` to `versions`. */
+  /**
+   * Appends up to `limit` versions to `versions`, in order, from after `place` through revision `through`.
+   */
   collectVersions(place: HistoryPlace, through: Revision, limit: number, versions: Version[]): void {
     const first = this.position(place.revision, place.sub + 1);
     const end = Math.min(first + limit, this.position(through + 1, 0));
     for (let at = first; at < end; at++) versions.push(this.versionOf(this.versions[at] as Kept));
   }
 
-  /** The newest first. */
+  /** Yields the newest first. */
   *versionsAfter(revision: Revision): Generator<Version> {
     const first = this.position(revision + 1, 0);
     for (let at = this.versions.length - 1; at >= first; at--)
@@ -136,8 +138,8 @@ export class Layer {
   }
 
   /**
-   * Appends the layer's first (reverse: last) keys of start .. end to `keys`, at least `limit` if there are
-   * so many.
+   * Appends the first keys of the span (the last, if `reverse`) to `keys`: at least `limit`, if that many
+   * exist.
    */
   collectKeys(span: KeySpan, limit: number, reverse: boolean, keys: ByteString[]): void {
     if (this.fresh.length > freshKeysMax) this.mergeFresh();
@@ -153,9 +155,9 @@ export class Layer {
   }
 
   /**
-   * All records of `V/`, `L/` and `T/` that bring the store to this layer's state, then `last`, made one by
-   * one: a group may be large, and is written in slices. Only of a layer to which nothing is added any more.
-   * Their bytes hold until `release`.
+   * Yields the `V/`, `L/` and `T/` operations that bring the store to this memtable's state, followed by
+   * `last`. They are generated lazily because a large flush is written in slices. The memtable must be
+   * frozen. The bytes stay valid until `release`.
    */
   *operations(last: readonly StoreOperation[]): Generator<StoreOperation> {
     const superseded = new SupersededWriter();
@@ -182,7 +184,7 @@ export class Layer {
     yield* last;
   }
 
-  /** Nothing is asked of it any more. */
+  /** Returns the blocks to the pool. The memtable must not be read afterwards. */
   release(): void {
     for (const block of this.blocks.splice(0)) {
       if (this.spareBlocks.length < spareBlocksMax) this.spareBlocks.push(block);
@@ -235,7 +237,7 @@ export class Layer {
     return sealRecord(block.subarray(at + headAt, wordAt(block, at)));
   }
 
-  /** Of the first version that is not before the place. */
+  /** The index of the first version at or after (`revision`, `sub`). */
   private position(revision: Revision, sub: number): number {
     let low = 0;
     let high = this.revisions.length;
@@ -249,13 +251,13 @@ export class Layer {
   }
 
   private mergeFresh(): void {
-    // Two runs, the first sorted: the engine's merge sort takes it as it is, so this is close to linear.
+    // Both runs are sorted, which V8's merge sort detects, so this is close to linear.
     this.sorted = this.sorted.concat(this.fresh.sort(compareKeys)).sort(compareKeys);
     this.fresh = [];
   }
 }
 
-/** For removals, which read it instead of history. */
+/** Writes a record of superseded versions, which garbage collection reads instead of scanning history. */
 function noteOf(superseded: SupersededRecord): StoreOperation {
   return { type: 'put', key: supersededKey(superseded.last), value: encodeSuperseded(superseded) };
 }

@@ -1,7 +1,9 @@
-// What is applied but not yet (known to be) in the store: memory layers over it. Entries go into the active
-// layer; a group freezes it into one batch; when the batch is durable the layer goes, but not while a fetch
-// is open that began before, because that fetch may have seen the store without the batch. Must never drop
-// layers out of order: an older layer would then hide what is newer.
+// The stack of memtables over the store. It holds what is applied but not yet known to be durable. Entries go
+// into the active memtable, and a flush freezes it into one batch.
+//
+// A flushed memtable is dropped once no fetch that started before the batch became durable is open, because
+// such a fetch may have missed the batch. Memtables are dropped oldest first; otherwise an older one would
+// hide newer data.
 
 import { assert, defined } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
@@ -23,40 +25,42 @@ import { compareKeys, Layer } from './layer.js';
 import type { OrderedStore, StoreRecord } from './store.js';
 import { decodeVersion, toRecord, verified } from './records/version-record.js';
 
-/** Names an open fetch; given back when its results have been merged. */
+/** Identifies an open fetch. It is released once the fetched records have been merged. */
 export type Hold = number;
 
 /** The newest state of a key within a range. */
 export interface Candidate {
   readonly key: ByteString;
   readonly head: Head;
-  /** The same with its value and its predecessor, when a layer has it. */
+  /** The full version, with its value and the link to its predecessor, if a memtable has it. */
   readonly version: Version | undefined;
 }
 
 export interface Merged {
-  /** The part of the span that the candidates are complete for: its beginning, or its end when in reverse. */
+  /** The part of the span for which the candidates are complete: its start, or its end for a reverse scan. */
   readonly covered: KeySpan;
-  /** Ascending, also in reverse. Tombstones are among them. */
+  /** In ascending order, even for a reverse scan. Includes tombstones. */
   readonly candidates: Candidate[];
 }
 
-/** The active layer, the one on its way to the store, those still needed by open fetches, and the store. */
+/**
+ * A merged view of the active memtable, the one being flushed, those pinned by open fetches, and the store.
+ */
 export class Layers {
   private readonly store: OrderedStore;
   private readonly spareBlocks: Buffer[] = [];
   private activeLayer = new Layer(this.spareBlocks);
   private frozenLayer: Layer | undefined;
-  /** All of them, the newest first: the active one, the frozen one, then those that are durable. */
+  /** All memtables, newest first: active, frozen, then durable. */
   private readonly layers: Layer[] = [this.activeLayer];
-  /** Of each durable one, the oldest first: the hold from which on fetches may do without it. */
+  /** For each durable memtable, oldest first: the first hold that does not need it. */
   private readonly neededBefore: Hold[] = [];
   private readonly openHolds = new Set<Hold>();
   private nextHold: Hold = 1;
   private readonly keys: KnownKeys;
   private readonly prefixes: KnownPrefixes;
 
-  /** `cacheBytesMax`: of keys and values of the store that are kept in memory. */
+  /** `cacheBytesMax` is the memory budget for cached keys and values. */
   constructor(store: OrderedStore, cacheBytesMax: number) {
     this.store = store;
     this.keys = new KnownKeys(cacheBytesMax);
@@ -71,17 +75,17 @@ export class Layers {
     return this.frozenLayer;
   }
 
-  /** Durable layers that are kept because of open fetches. */
+  /** The number of durable memtables pinned by open fetches. */
   get keptCount(): number {
     return this.neededBefore.length;
   }
 
-  /** Bytes in memory: of the cache of keys, and, estimated, of all layers. */
+  /** Memory used by the key cache and, as an estimate, by all memtables. */
   get memoryBytes(): Record<'keys' | 'groups', number> {
     return { keys: this.keys.usedBytes, groups: this.layers.reduce((sum, { bytes }) => sum + bytes, 0) };
   }
 
-  /** Adds a version or a tombstone to the active layer. */
+  /** Adds a version or a tombstone to the active memtable. */
   add(version: Version): void {
     this.activeLayer.add(version);
     this.keys.set(version.key, version);
@@ -89,8 +93,8 @@ export class Layers {
   }
 
   /**
-   * Before a fetch that will be merged with the layers; until `closeHold` no layer that it may have missed
-   * goes.
+   * Call before a fetch that will be merged with the memtables. Until `closeHold`, it pins every memtable
+   * that the fetch may miss in the store.
    */
   openHold(): Hold {
     const hold = this.nextHold++;
@@ -103,7 +107,7 @@ export class Layers {
     this.dropUnneeded();
   }
 
-  /** Ends the active layer and begins a new one. No frozen layer is pending. */
+  /** Freezes the active memtable and starts a new one. No flush may be in progress. */
   freeze(): Layer {
     assert(this.frozenLayer === undefined, 'a group is frozen while another one is being written');
     this.frozenLayer = this.activeLayer;
@@ -112,7 +116,7 @@ export class Layers {
     return this.frozenLayer;
   }
 
-  /** The frozen layer's batch is durable. */
+  /** Records that the frozen memtable's batch is durable. */
   resolve(): void {
     assert(this.frozenLayer !== undefined, 'a write resolved but no group was frozen');
     this.neededBefore.push(this.nextHold);
@@ -120,7 +124,7 @@ export class Layers {
     this.dropUnneeded();
   }
 
-  /** The newest version or tombstone of a key that a layer has. */
+  /** The key's latest version or tombstone in any memtable. */
   versionInMemory(key: ByteString): Version | undefined {
     for (const layer of this.layers) {
       const version = layer.newest(key);
@@ -130,8 +134,8 @@ export class Layers {
   }
 
   /**
-   * The newest state of a key: its record, its tombstone, or `undefined` for a key that never was. At most
-   * two reads of the store.
+   * The key's latest state: its live record, its tombstone, or `undefined` if it has neither. Reads the store
+   * at most twice.
    */
   head(key: ByteString): Head | undefined {
     const known = this.keys.get(key);
@@ -141,7 +145,7 @@ export class Layers {
     return head;
   }
 
-  /** What a reader gets of the state that `head` has just told, which is no tombstone. Throws CORRUPT. */
+  /** The record for a live `head` that was just looked up. Throws CORRUPT. */
   current(key: ByteString, head: Head): KeyRecord {
     const known = this.knownOf(key, head);
     if (known !== undefined) return known;
@@ -156,7 +160,7 @@ export class Layers {
     return head === undefined ? undefined : this.knownOf(key, head);
   }
 
-  /** A version was fetched, and compared with its check. The key may have been written meanwhile. */
+  /** Caches a fetched and verified value, unless the key has been written since. */
   keepFetched({ key, modRevision, sub, value }: Version): void {
     const head = this.keys.get(key);
     if (head?.modRevision === modRevision && head.sub === sub) this.keys.keepValue(key, head, value);
@@ -170,14 +174,16 @@ export class Layers {
     );
   }
 
-  /** All versions of revisions from this one on are in memory; `undefined`: none is. */
+  /**
+   * The oldest revision in memory, or `undefined` if there is none. All later revisions are in memory too.
+   */
   get historyFrom(): Revision | undefined {
     return this.layers.findLast(({ firstRevision }) => firstRevision !== undefined)?.firstRevision;
   }
 
   /**
-   * All versions of revisions from this one on are in layers that stay until what is fetched from now on has
-   * been merged with them; `undefined`: none is.
+   * The oldest revision that is not yet durable, or `undefined` if there is none. Its memtable and all later
+   * ones stay available to any fetch that starts now.
    */
   get unwrittenFrom(): Revision | undefined {
     return this.frozenLayer?.firstRevision ?? this.activeLayer.firstRevision;
@@ -188,7 +194,7 @@ export class Layers {
     for (const layer of this.layers) yield* layer.versionsAfter(revision);
   }
 
-  /** Versions in memory behind a place and through a revision, the first `limit` in their order. */
+  /** The first `limit` versions in memory after `place` and through revision `through`, in order. */
   versionsBehind(place: HistoryPlace, through: Revision, limit: number): Version[] {
     const versions: Version[] = [];
     for (const layer of this.layers.toReversed()) {
@@ -204,7 +210,7 @@ export class Layers {
     return undefined;
   }
 
-  /** The keys of a span that exist now, ascending, where that is in memory. */
+  /** The live keys of a span in ascending order, if the prefix cache has them. */
   knownWithin(span: KeySpan): readonly Candidate[] | undefined {
     return this.prefixes.keysOf(span)?.map((key) => {
       const version = this.versionInMemory(key);
@@ -212,7 +218,7 @@ export class Layers {
     });
   }
 
-  /** All keys of a span that exist now have been read. */
+  /** Offers the complete list of a span's live keys to the prefix cache. */
   readWithin(span: KeySpan, found: readonly Candidate[]): void {
     this.prefixes.read(
       span,
@@ -221,8 +227,9 @@ export class Layers {
   }
 
   /**
-   * The newest state of keys in a span: the layers over what was fetched from `L/` and (where it matters)
-   * `T/`, each with the same limit and direction. The caller holds a hold that is older than the fetches.
+   * Merges the memtables over records fetched from `L/` and, where needed, `T/`, to give the latest state of
+   * the keys in a span. Both fetches must use the same limit and direction, and the caller must have opened a
+   * hold before them.
    */
   merge(
     span: KeySpan,
@@ -234,7 +241,7 @@ export class Layers {
     const memory = this.keysInMemory(span, limit, reverse);
     const liveAscending = reverse ? live.toReversed() : live;
     const tombstonesAscending = reverse ? tombstones.toReversed() : tombstones;
-    // A source that is at its limit says nothing about what lies beyond its last key.
+    // A source that reached its limit may have more keys beyond its last one.
     let covered = span;
     if (memory.length === limit) covered = upToLast(covered, reverse ? memory[0] : memory.at(-1), reverse);
     for (const records of [live, tombstones]) {
@@ -302,7 +309,9 @@ export class Layers {
     return tombstone === undefined ? undefined : decodeTombstone(tombstone, deletedKey);
   }
 
-  /** The first (reverse: last) `limit` keys that any layer has in a span; ascending, each once. */
+  /**
+   * The first (or last, if `reverse`) `limit` distinct keys of a span in any memtable, in ascending order.
+   */
   private keysInMemory(span: KeySpan, limit: number, reverse: boolean): ByteString[] {
     const keys: ByteString[] = [];
     for (const layer of this.layers) layer.collectKeys(span, limit, reverse, keys);

@@ -17,7 +17,7 @@ const pageRecords = 1_024;
 const pageBytes = 262_144;
 
 export class PinnedView implements StoreView {
-  /** Reads so far. Tells the owner whether the view is still in use. */
+  /** The number of reads so far. The owner uses it to see whether the view is still in use. */
   readCount = 0;
   private readonly store: OrderedStore;
   private readonly prefixes: readonly ByteString[];

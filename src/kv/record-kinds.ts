@@ -1,6 +1,5 @@
-// The registry of records: every kind that a store holds, declared once. Who must do something for every
-// record goes over it, so that a new kind is not forgotten; a record of none of them does not belong in a
-// store.
+// The registry of all record kinds in a store. Code that handles every kind iterates over it, so a new kind
+// cannot be missed. A record of any other kind does not belong in a store.
 
 import type { ByteString } from '../base/bytes.js';
 import { configurationRecord, type AppliedConfiguration } from './tables/configuration.js';
@@ -37,7 +36,7 @@ import {
 import { decodeSuperseded, encodeSuperseded, type SupersededRecord } from './records/superseded.js';
 import { decodeVersion, encodeVersion } from './records/version-record.js';
 
-/** What each kind tells when it is decoded. */
+/** The decoded type of each kind. */
 interface Contents {
   live: Head;
   tombstone: Head;

@@ -1,8 +1,9 @@
-// Removes from the store what compaction has made superfluous: each version that another one superseded at or
-// before the compacted revision, and each deletion there. Goes through history once, in order, by what each
-// group noted of itself, and reads history where nothing was noted. Each node's own work, in its own time, of
-// which nothing can be seen. Must never touch what is current at the compacted revision, nor anything above
-// that of the durable state.
+// Garbage collection of compacted history. Deletes every version superseded at or before the compacted
+// revision, and every tombstone up to it. It makes one pass in revision order, using the `G/` records of each
+// flush and scanning history where there are none.
+//
+// Each node collects independently and invisibly. It never deletes a version that is live at the compacted
+// revision, and never goes beyond the compacted revision of the durable state.
 
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
@@ -27,53 +28,53 @@ import { decodeSuperseded, supersededKey, type Superseding } from './records/sup
 import { decodeVersion, keyOfVersion } from './records/version-record.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 
-/** Removed at a time, or those of one larger revision. */
+/** Records deleted per batch. A revision is never split, so a batch may hold more. */
 const sliceRecords = 8_192;
 
-/** What is removed at once: all that came through a revision. */
+/** One batch of deletions, covering history through a revision. */
 interface Slice {
   through: Revision;
   readonly superseded: HistoryPlace[];
   readonly deletions: HistoryPlace[];
-  /** Notes that are of no use any more. */
+  /** The keys of `G/` records that are fully processed. */
   readonly notes: ByteString[];
 }
 
 export class Removal {
   private readonly store: OrderedStore;
   private readonly compactedRevision: () => Revision;
-  /** As the store says. */
+  /** The progress recorded in the store. */
   private stored: RemovalRecord = nothingRemoved;
-  /** All through here is gone, whether the store says so or not yet. */
+  /** Garbage through this revision is deleted, even if the store's record does not show it yet. */
   private gone: Revision = 0;
-  /** Ready to be removed. */
+  /** The next batch, ready to be written. */
   private slice: Slice | undefined;
   private gathering = false;
 
-  /** `compactedRevision`: that of the state that is durable in the store. */
+  /** `compactedRevision` returns the compacted revision of the durable state. */
   constructor(store: OrderedStore, compactedRevision: () => Revision) {
     this.store = store;
     this.compactedRevision = compactedRevision;
   }
 
-  /** What the store says of earlier removals. The last one may have been cut short, and is done again. */
+  /** Resumes from the stored progress. The last batch may have been interrupted, so it is repeated. */
   begin(stored: RemovalRecord): void {
     this.stored = stored;
     this.gone = stored.done;
   }
 
-  /** Records of history through this revision may be missing in the store. */
+  /** History records through this revision may be missing from the store. */
   get begun(): Revision {
     return this.stored.begun;
   }
 
-  /** There is something to look for, and nobody does. */
+  /** Whether there is work to do and no batch is in progress. */
   get isDue(): boolean {
     if (this.gathering || this.slice !== undefined) return false;
     return this.gone < this.compactedRevision() || this.stored.done !== this.stored.begun;
   }
 
-  /** Finds out what to remove next. `done` gets CORRUPT or an error of the store. */
+  /** Collects the next batch. `done` gets CORRUPT or a store error. */
   gather(done: Done): void {
     assert(this.isDue, 'nothing is to be removed from the store');
     this.gathering = true;
@@ -86,8 +87,8 @@ export class Removal {
   }
 
   /**
-   * The batch that removes what was gathered. To be written as it is, with no other one between this call and
-   * its end.
+   * Returns the collected batch. It must be written unchanged, with no other batch between this call and its
+   * completion.
    */
   take(): Iterable<StoreOperation> {
     const { slice, gone } = this;
@@ -100,14 +101,14 @@ export class Removal {
     return { [Symbol.iterator]: () => operationsOf(store, slice, stored) };
   }
 
-  /** The batch is durable. */
+  /** Records that the batch is durable. */
   written(): void {
     assert(this.slice !== undefined, 'a removal ended that was not begun');
     this.gone = this.slice.through;
     this.slice = undefined;
   }
 
-  /** Goes on by the next note, until there is enough. */
+  /** Reads `G/` records until the slice is full. */
   private readNotes(slice: Slice, compacted: Revision, done: Done): void {
     if (slice.through >= compacted || countOf(slice) >= sliceRecords) return done(undefined);
     const start = supersededKey(slice.through + 1);
@@ -118,14 +119,14 @@ export class Removal {
         if (record !== undefined) notedFrom = takeNote(slice, record, compacted);
       });
       if (damage !== undefined) return done(damage);
-      // Of what came before, nothing was noted: by an older version, or because it came with a snapshot.
+      // Earlier revisions have no `G/` record: an older release wrote them, or they came with a snapshot.
       const unnoted = Math.min(notedFrom - 1, compacted);
       if (slice.through >= unnoted) return this.readNotes(slice, compacted, done);
       this.readHistory(slice, { revision: slice.through, sub: subMax }, unnoted, done);
     });
   }
 
-  /** Reads history after `place` until there is enough, and that ends with a revision. */
+  /** Scans history after `place` until the slice is full, stopping at a revision boundary. */
   private readHistory(slice: Slice, place: HistoryPlace, through: Revision, done: Done): void {
     this.store.fetchRange(historyPage(place, through), (error, records) => {
       if (error !== undefined) return done(error);
@@ -160,7 +161,7 @@ function takeVersion(slice: Slice, version: Superseding): void {
   if (deleted) slice.deletions.push({ revision, sub });
 }
 
-/** Takes what a note says, if it goes on where the slice ends. From which revision on it does. */
+/** Adds a `G/` record to the slice unless there is a gap before it. Returns the record's first revision. */
 function takeNote(slice: Slice, { key, value }: StoreRecord, compacted: Revision): Revision {
   const { first, last, versions } = decodeSuperseded(key, value);
   if (first > slice.through + 1) return first;
@@ -182,11 +183,11 @@ function* operationsOf(
   for (const { revision, sub } of deletions) {
     const storeKey = versionKey(revision, sub);
     const record = store.getSync(storeKey);
-    // Removed by an earlier process, which ended before it could say so.
+    // An earlier process deleted it and exited before recording its progress.
     if (record === undefined) continue;
     const deletedKey = tombstoneKey(keyOfVersion(record, storeKey));
     const tombstone = store.getSync(deletedKey);
-    // The key may live again, or be deleted once more.
+    // The key may have been recreated or deleted again since.
     const isNewest =
       tombstone !== undefined && decodeTombstone(tombstone, deletedKey).modRevision === revision;
     if (isNewest) yield { type: 'delete', key: deletedKey };

@@ -1,5 +1,6 @@
-// An entry while it is applied: what it continues from, what its commands have done so far, and what the next
-// one waits for. Nothing of it can be seen from outside before its end.
+// The apply context: the in-progress state of one log entry. It holds the state that the entry started from,
+// the effects of its commands so far, and what the next command waits for. None of it is visible until the
+// entry is fully applied.
 
 import { assert } from '../base/assert.js';
 import { Hash64 } from '../base/hash.js';
@@ -12,16 +13,16 @@ export interface EntryToApply {
   /** Position in the log: one more than the last one applied. */
   readonly index: number;
   readonly term: number;
-  /** `undefined` for entries without a stamp (no-op, configuration), which have no commands either. */
+  /** `undefined` for entries without timestamps (no-op, configuration), which have no commands either. */
   readonly times: EntryTimes | undefined;
   readonly commands: readonly Command[];
-  /** Only of entry 1, the formation: the format level that the cluster begins with. */
+  /** Only in entry 1, the bootstrap entry: the cluster's initial format level. */
   readonly formatLevel?: number;
-  /** Only of a later entry with a configuration: its payload. */
+  /** Only in later configuration entries: the entry's payload. */
   readonly configuration?: Uint8Array;
 }
 
-/** The state that an entry continues from. */
+/** The state before an entry. */
 export interface EntryBase {
   readonly clusterTimeMs: number;
   readonly wallTimeMs: number;
@@ -36,23 +37,23 @@ export interface Run {
   readonly term: number;
   readonly clusterTimeMs: number;
   readonly wallTimeMs: number;
-  /** Of the state, as the commands so far leave it. */
+  /** The state's format level after the commands so far. */
   formatLevel: number;
-  /** Of the commands executed so far: its length is the position of the next one. */
+  /** The results so far. The length is the position of the current command. */
   readonly results: CommandResult[];
-  /** Chain of the effects so far. */
+  /** The running hash of the effects so far. */
   readonly effects: Hash64;
-  /** What the command at the position has loaded, if it needs a range. */
+  /** The current command's prefetch, if it needs a range. */
   load: Load | undefined;
-  /** In whose name the client's command at the position runs; `undefined`: nobody's. */
+  /** The sender of the current command; `undefined` if anonymous. */
   principal: PrincipalName | undefined;
-  /** The session of the command at the position, once that has begun to write and is not done. */
+  /** The session of the current command while that command is partly applied. */
   writingFor: Session | undefined;
-  /** What the command at the position waits for. */
+  /** The range that the current command waits for. */
   needed: StoreRange | undefined;
 }
 
-/** Begins an entry: its times, and the state hash chained to its index. */
+/** Starts an entry: advances the timestamps and chains its index into the state hash. */
 export function beginRun(entry: EntryToApply, base: EntryBase): Run {
   const { index, term, times } = entry;
   assert(
@@ -66,7 +67,7 @@ export function beginRun(entry: EntryToApply, base: EntryBase): Run {
       Number.isSafeInteger(times.clusterTimeMs) && Number.isSafeInteger(times.wallTimeMs),
       () => `entry ${index} has times that are not integers below 2^53`,
     );
-    // Neither time ever goes back, whatever a leader stamped.
+    // Neither time goes backwards, whatever the leader wrote.
     clusterTimeMs = Math.max(clusterTimeMs, times.clusterTimeMs);
     wallTimeMs = Math.max(wallTimeMs, times.wallTimeMs);
     effects.number(clusterTimeMs).number(wallTimeMs);
@@ -91,7 +92,7 @@ export function beginRun(entry: EntryToApply, base: EntryBase): Run {
   };
 }
 
-/** The records that the run waits for. Throws CORRUPT. */
+/** Supplies the records that the entry waits for. Throws CORRUPT. */
 export function provideTo(run: Run, range: StoreRange, records: readonly StoreRecord[]): void {
   const { load, needed } = run;
   assert(load !== undefined && needed !== undefined, () => `entry ${run.index} waits for no range`);

@@ -1,7 +1,7 @@
-// Hashes by which replicas are compared. The state hash is a chain over the entries: whoever applied the same
-// entries to the same effects has the same hash at the same index. The content hash is a sum over the current
-// records, so it does not depend on the way there. Neither must ever see physical keys, batch boundaries or
-// the node's own progress.
+// The hashes used to compare replicas. The state hash is a chain over the entries: replicas that applied the
+// same entries with the same effects have the same hash at the same index. The content hash is a sum over the
+// live records, so it is independent of history. Neither may depend on physical keys, batch boundaries or a
+// node's own progress.
 
 import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
@@ -34,7 +34,7 @@ export function hashRecord(
     .signedWords();
 }
 
-/** The hash of the deletion of a key, in signed words. */
+/** The hash of a key's deletion, in signed words. */
 export function hashDeletion(key: ByteString, revision: Revision): [high: number, low: number] {
   return new Hash64(0x2545f491, 0x4f6cdd1d).number(revision).text(key).signedWords();
 }
@@ -63,7 +63,7 @@ export class ContentHash {
   }
 }
 
-/** The newest state hashes by index: a ring, so that its memory never grows. */
+/** A fixed-size ring of the latest state hashes, by log index. */
 export class StateHashes {
   /**
    * Invariant: slot `i % stateHashesKept` holds index i for the newest indexes without a gap; -1 is empty.
@@ -81,7 +81,7 @@ export class StateHashes {
     this.newest = index;
   }
 
-  /** The hash after `index`, or `undefined` if it is not kept (any more, or yet). */
+  /** The hash after entry `index`, or `undefined` if it is not in the ring. */
   at(index: number): string | undefined {
     if (index < 0) return undefined;
     const slot = index % stateHashesKept;

@@ -1,7 +1,6 @@
-// The replicated state machine: committed entries in, results out, everything else follows from them. Entries
-// are applied in memory; the server's loop freezes what was applied into groups and writes them to the store
-// one by one. Must never let readers, hashes or a group see an entry that is applied in part, and must reach
-// the same state from the same entries wherever groups begin and end.
+// The replicated state machine: applies committed entries and serves reads. Entries are applied in memory,
+// and the server flushes the memtables to the store one batch at a time. Readers, hashes and flushes never
+// see a partly applied entry, and the same entries produce the same state regardless of when flushes happen.
 
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
@@ -72,8 +71,8 @@ export type { Counted, CountQuery, RangePage, RangeQuery } from './reading/pages
 export type { Revisions } from './reading/revisions.js';
 
 /**
- * `done`: one result per command. `needs`: fetch the range, `provide` it, and apply the same entry again.
- * `more`: apply the same entry again when others had their turn.
+ * `done` has one result per command. On `needs`, fetch the range, `provide` it and apply the same entry
+ * again. On `more`, yield to the event loop and apply the same entry again.
  */
 export type ApplyStep =
   | { readonly kind: 'done'; readonly results: readonly CommandResult[] }
@@ -92,7 +91,7 @@ export class StateMachine {
   private readonly executor: Executor;
   private readonly hashes = new StateHashes();
   private readonly scanSource: ScanSource;
-  /** For reads that nobody paces: on at once, but after the return. */
+  /** The default pace: continues as soon as possible, but asynchronously. */
   private readonly unpaced: Pace = (goOn) => this.store.fetchMany([], (error) => goOn(error));
   private run: Run | undefined;
   private loaded = false;
@@ -108,18 +107,15 @@ export class StateMachine {
   private stateLow = 0;
   private contentHigh = 0;
   private contentLow = 0;
-  /** Of the newest group, frozen or durable; at most visibleIndex. */
+  /** The last index of the latest flush, in progress or durable. At most `visibleIndex`. */
   private frozenIndex = 0;
   private durableIndex = 0;
   private frozenCompactedRevision: Revision = 0;
   private durableCompactedRevision: Revision = 0;
-  /** What compaction has made superfluous in the store. */
+  /** The garbage collector for compacted history. */
   readonly removal: Removal;
 
-  /**
-   * `load` must have succeeded before anything else is called. `cacheBytesMax`: of keys of the store that are
-   * kept in memory.
-   */
+  /** `load` must succeed before any other call. `cacheBytesMax` is the size of the key cache. */
   constructor(store: OrderedStore, software: Software, kinds: TableKinds, cacheBytesMax: number) {
     this.store = store;
     this.software = software;
@@ -145,31 +141,31 @@ export class StateMachine {
     return this.visibleTerm;
   }
 
-  /** Of the last write that changed something; 0 before the first. */
+  /** The revision of the last change; 0 before the first. */
   get revision(): Revision {
     return this.visibleRevision;
   }
 
-  /** History is readable from this revision on; 0: all of it is. */
+  /** The oldest readable revision; 0 if nothing is compacted. */
   get compactedRevision(): Revision {
     return this.visibleCompactedRevision;
   }
 
   /**
-   * The newest revision of a date, to the second; `undefined` when that is not known, or not any more. 0:
-   * nothing had been written then.
+   * The revision that was current at a wall-clock time, to the second. Returns 0 if nothing had been written
+   * yet, and `undefined` if the revision is unknown or compacted.
    */
   revisionAt(wallTimeMs: number): Revision | undefined {
     const revision = this.tables.moments.revisionAt(wallTimeMs, this.visibleRevision);
     return revision === undefined || revision < this.visibleCompactedRevision ? undefined : revision;
   }
 
-  /** The newest moment known that is at least so old, and of a revision at most as high. */
+  /** The latest revision timestamp at or before both `clusterTimeMs` and `revision`. */
   momentThrough(clusterTimeMs: number, revision: Revision): Moment | undefined {
     return this.tables.moments.newestThrough(clusterTimeMs, revision);
   }
 
-  /** Of all versions and deletions that were ever superseded, estimated. */
+  /** The estimated size of all versions and tombstones ever superseded. */
   get supersededBytes(): number {
     return this.change.supersededBytes;
   }
@@ -183,17 +179,19 @@ export class StateMachine {
     return this.visibleWallTimeMs;
   }
 
-  /** Of the state: commands of a higher one have no effect. Before the formation, the lowest. */
+  /**
+   * The state's format level; the lowest level before bootstrap. Commands of a higher level have no effect.
+   */
   get formatLevel(): number {
     return this.visibleFormatLevel;
   }
 
-  /** Who the members are since an entry said so; `undefined`: those of the formation. */
+  /** The last applied membership, or `undefined` if it has not changed since bootstrap. */
   get configuration(): AppliedConfiguration | undefined {
     return this.tables.configuration.current;
   }
 
-  /** Hash of the way to the state at `appliedIndex`, 16 hexadecimal digits. */
+  /** The hash of all entries and effects through `appliedIndex`, as 16 hexadecimal digits. */
   get stateHash(): string {
     return hashHex(this.stateHigh, this.stateLow);
   }
@@ -203,42 +201,45 @@ export class StateMachine {
     return hashHex(this.contentHigh, this.contentLow);
   }
 
-  /** How much a table holds: open sessions. */
+  /** The number of items in a table, such as open sessions. */
   sizeOf(table: TableName): number {
     return this.tables.visibleSizeOf(table);
   }
 
   /**
-   * Nothing in any table is over before this cluster time. May be early, never late; exact after each
-   * `expireTables`.
+   * A lower bound of the next expiry in any table, in cluster time. It is exact after each `expireTables`.
    */
   get nextDeadlineMs(): number | undefined {
     return this.tables.nextDeadlineMs;
   }
 
-  /** Leases behind an id, ascending; `undefined` while an entry is applied in part, which may end some. */
+  /**
+   * Leases with an id above `id`, ascending. Returns `undefined` while an entry is partly applied, since it
+   * may end some.
+   */
   leasesAfter(id: LeaseId, limit: number): readonly Lease[] | undefined {
     return this.run === undefined ? this.tables.leases.after(id, limit) : undefined;
   }
 
-  /** No lease is over before this cluster time; exact for what is not over at `nowMs`. */
+  /**
+   * A lower bound of the next lease expiry, in cluster time. It is recomputed exactly once `nowMs` reaches
+   * it.
+   */
   nextLeaseDeadlineMs(nowMs: number): number | undefined {
     return this.tables.leases.nextDeadlineAt(nowMs);
   }
 
-  /** Bytes in memory: of the cache of keys, and, estimated, of the keys and values in all groups. */
+  /** Memory used by the key cache and, as an estimate, by all memtables. */
   get memoryBytes(): Record<'keys' | 'groups', number> {
     return this.layers.memoryBytes;
   }
 
-  /** Estimated bytes of the group that `freeze` would return now. */
+  /** The estimated size of the batch that `freeze` would return now. */
   get activeBytes(): number {
     return this.layers.active.bytes + this.tables.groupBytes;
   }
 
-  /**
-   * Durable groups still in memory because a read that began before is open: 0 when nothing is being read.
-   */
+  /** The number of flushed memtables pinned by open reads; 0 when no read is open. */
   get keptGroups(): number {
     return this.layers.keptCount;
   }
@@ -259,8 +260,8 @@ export class StateMachine {
   }
 
   /**
-   * Reads what the store is the state of, and the tables. CORRUPT for damaged records and for a newer layout
-   * of records; FORMAT for a state of a level above the software's, which is no damage.
+   * Loads the applied record and the tables. Fails with CORRUPT for corrupt records or a newer record layout,
+   * and with FORMAT for an unsupported format level, which is not corruption.
    */
   load(done: Done): void {
     assert(!this.loaded, 'the state machine is loaded twice');
@@ -283,8 +284,8 @@ export class StateMachine {
   }
 
   /**
-   * Applies the entry after `appliedIndex`. On `needs` nothing of it can be seen yet; after `provide` the
-   * same entry is applied again, and the commands that were executed are not executed a second time.
+   * Applies the entry after `appliedIndex`. After `needs`, nothing of it is visible yet: call `provide` and
+   * apply the same entry again. Commands that were already executed are not repeated.
    */
   applyEntry(entry: EntryToApply): ApplyStep {
     const run = (this.run ??= this.beginRun(entry));
@@ -305,13 +306,13 @@ export class StateMachine {
     return { kind: 'done', results: run.results };
   }
 
-  /** The records that `needs` asked for, as the store was at any moment since. Throws CORRUPT. */
+  /** Supplies the records that `needs` requested, read at any time since. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     assert(this.run !== undefined, 'a range is provided but no entry is being applied');
     provideTo(this.run, range, records);
   }
 
-  /** The slot of a session, for the answers to the entry that was applied last; `undefined`: it has none. */
+  /** A session's slot, for the responses to the last applied entry; `undefined` if it has none. */
   slotOf(sessionId: SessionId): SessionSlot | undefined {
     assert(this.run === undefined, 'a slot is asked for while an entry is applied in part');
     return this.tables.sessions.slotOf(sessionId);
@@ -322,22 +323,27 @@ export class StateMachine {
     return readAt(this.layers, key, this.visibleRevision);
   }
 
-  /** The record of a key at a revision; 0: now. Throws FUTURE_REVISION and COMPACTED. */
+  /**
+   * The record of a key at a revision, where 0 means the current one. Throws FUTURE_REVISION and COMPACTED.
+   */
   getAt(key: ByteString, revision: Revision): KeyRecord | undefined {
     this.expectReadable(revision);
     return readAt(this.layers, key, revision === 0 ? this.visibleRevision : revision);
   }
 
   /**
-   * As `getAt`, if it reads at most so many bytes of values and steps back only little; else `heavy`: then
-   * `getKnown` may have it, or else `range` reads the one key.
+   * Like `getAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or many old
+   * versions. The caller can then try `getKnown`, and otherwise read the key with `range`.
    */
   getWithin(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | Heavy {
     this.expectReadable(revision);
     return readWithin(this.layers, key, revision === 0 ? this.visibleRevision : revision, bytesMax);
   }
 
-  /** As `getAt`, if the cache has the value. `undefined` says nothing: neither of the key, nor of errors. */
+  /**
+   * Like `getAt`, from the cache only. `undefined` is a cache miss: it implies nothing about the key or about
+   * errors.
+   */
   getKnown(key: ByteString, revision: Revision): KeyRecord | undefined {
     const at = revision === 0 ? this.visibleRevision : revision;
     const isReadable = at >= this.compactedRevision && at <= this.visibleRevision;
@@ -346,8 +352,9 @@ export class StateMachine {
   }
 
   /**
-   * One page of a range as of the call, or as of `query.revision`. `done` is never called before the return;
-   * it gets FUTURE_REVISION, COMPACTED, CORRUPT, an error of the store or of `pace` (and then an empty page).
+   * Reads one page of a range at `query.revision`, or at the current revision. `done` is never called before
+   * this returns. It gets FUTURE_REVISION, COMPACTED, CORRUPT, or an error from the store or `pace`, with an
+   * empty page.
    */
   range(
     query: RangeQuery,
@@ -357,7 +364,7 @@ export class StateMachine {
     readPage(this.scanSource, query, pace, done);
   }
 
-  /** Counts the keys of a range as of the call, or as of `query.revision`. Errors as `range`. */
+  /** Counts the keys of a range at `query.revision`, or at the current revision. Fails like `range`. */
   count(
     query: CountQuery,
     done: (error: Error | undefined, counted: Counted) => void,
@@ -366,7 +373,7 @@ export class StateMachine {
     countKeys(this.scanSource, query, pace, done);
   }
 
-  /** What became of one key, the newest change first. Errors as `range`. */
+  /** Reads the changes of one key, newest first. Fails like `range`. */
   keyHistory(
     query: KeyHistoryQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
@@ -375,7 +382,7 @@ export class StateMachine {
     readKeyHistory(this.scanSource, query, pace, done);
   }
 
-  /** What happened to the keys of a range, in order. Errors as `range`. */
+  /** Reads the changes in a range, oldest first. Fails like `range`. */
   changes(
     query: ChangesQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
@@ -385,8 +392,8 @@ export class StateMachine {
   }
 
   /**
-   * What was written after a revision: some revisions, and all if there are few. `undefined` when memory does
-   * not reach back so far; then `readRevisions` does.
+   * The next revisions after `after`, up to about one slice. Returns `undefined` if they are no longer in
+   * memory; use `readRevisions` then.
    */
   recentRevisions(after: Revision): Revisions | undefined {
     if (after < this.durableCompactedRevision) return undefined;
@@ -394,8 +401,8 @@ export class StateMachine {
   }
 
   /**
-   * Some revisions behind a place; of the first a part may be before it. `done` is never called before the
-   * return; it gets COMPACTED when what is behind the place is gone.
+   * Reads one or more revisions after `place`, which may lie inside the first of them. `done` is never called
+   * before this returns. It gets COMPACTED if history after `place` is gone.
    */
   readRevisions(
     place: HistoryPlace,
@@ -405,15 +412,15 @@ export class StateMachine {
     readRevisions(this.scanSource, place, through, done);
   }
 
-  /** What a key was before one of the versions that `recentRevisions` or `readRevisions` has just given. */
+  /** A key's record before a version that `recentRevisions` or `readRevisions` has just returned. */
   previousOf(version: Version): KeyRecord | undefined {
     return previousOf(this.layers, version);
   }
 
   /**
-   * Everything applied since the last group as one batch, to be written as it is; `undefined` when there is
-   * nothing new. Not while a group is being written, nor while an entry waits for a range. Its records are
-   * made as they are gone through, and are those of now whatever is applied meanwhile.
+   * Starts a flush: returns everything applied since the last one as a batch to be written unchanged, or
+   * `undefined` if there is nothing new. Must not be called during a flush or while an entry is partly
+   * applied. The records are generated lazily, but later entries do not affect them.
    */
   freeze(): Iterable<StoreOperation> | undefined {
     assert(this.run === undefined, 'a group would end within an entry');
@@ -447,7 +454,7 @@ export class StateMachine {
     return { [Symbol.iterator]: () => layer.operations(operations) };
   }
 
-  /** The group of the last `freeze` is durable. */
+  /** Records that the batch of the last `freeze` is durable. */
   writeResolved(): void {
     this.layers.resolve();
     this.durableIndex = this.frozenIndex;
@@ -493,8 +500,8 @@ export class StateMachine {
   }
 
   /**
-   * Every revision has a record, but for those that compaction `removed` or a raise skipped: a history that
-   * has lost its end would show only when that is read.
+   * Detects at startup that history has lost its tail, which would otherwise show only when it is read. Every
+   * revision has a record, unless it is at or below `removed` or a raise skipped it.
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
     this.store.fetchRange(historyEnd({ revision, sub: subMax }), (error, [last]) => {
@@ -505,7 +512,7 @@ export class StateMachine {
     });
   }
 
-  /** A record of a table that is missing would show in no other way. */
+  /** Verifies the table hash, which is the only way to detect a missing table record. */
   private checkTables(applied: AppliedRecord | undefined): void {
     const { high, low } = this.tables.hash();
     const found = hashHex(high, low);

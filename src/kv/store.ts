@@ -1,14 +1,14 @@
-// The ordered store below the state machine: LevelDB in a node, memory in tests and in the simulator. Keys
-// are ByteStrings, so that order is byte order everywhere. One writer; batches are atomic and durable when
-// done.
+// The interface of the ordered store under the state machine: LevelDB in a node, memory in tests and the
+// simulator. Keys are ByteStrings, so all implementations sort in byte order. There is one writer, and
+// batches are atomic and durable on completion.
 
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 
 /**
- * Begins the keys of history, whose records are written once, in order, and never changed: nothing tells of
- * one before its batch is there in whole, nor after a batch has removed it. So a store may keep them apart,
- * write them ahead of the rest, and remove them after it.
+ * The key prefix of history. Its records are written once, in order, and never changed. Nothing refers to one
+ * before its batch is complete or after a batch has deleted it. A store may therefore keep them separately,
+ * write them before the rest of a batch, and delete them after it.
  */
 export type HistoryPrefix = 'V/';
 
@@ -23,11 +23,11 @@ export interface StoreRange {
   readonly end: ByteString;
   /** At most this many records, 1 or more. */
   readonly limit: number;
-  /** From the end of the range downwards. */
+  /** Read in descending order. */
   readonly reverse: boolean;
   /**
-   * A store may end a page that has so many bytes of keys and values: then fewer records than `limit` are not
-   * the last ones, but none are.
+   * A store may end a page once it has this many bytes of keys and values. A short page then does not mark
+   * the end of the range; only an empty page does.
    */
   readonly bytesMax?: number;
 }
@@ -37,14 +37,14 @@ export interface StoreRecord {
   readonly value: Uint8Array;
 }
 
-/** Keys and values of the records, bytes. */
+/** The total size of the records' keys and values. */
 export function recordsBytes(records: readonly StoreRecord[]): number {
   let bytes = 0;
   for (const { key, value } of records) bytes += key.length + value.length;
   return bytes;
 }
 
-/** The records of a page that ends with the one that comes to `bytesMax`; all without it. */
+/** Truncates a page after the record that reaches `bytesMax`. */
 export function pageWithin(records: readonly StoreRecord[], bytesMax = Infinity): readonly StoreRecord[] {
   let bytes = 0;
   const last = records.findIndex(({ key, value }) => {
@@ -74,28 +74,30 @@ export interface StoreView {
 }
 
 export interface OrderedStore {
-  /** The value, or `undefined`. Synchronous: a few microseconds. */
+  /** The value, or `undefined`. Takes a few microseconds. */
   getSync(key: ByteString): Uint8Array | undefined;
   /**
-   * Records of a range as the store was when this was called (a batch under way may be in or not). Batches
-   * and fetches may wait for each other, so keep ranges short.
+   * Reads a range as of this call. A batch in progress may or may not be included. Batches and fetches may
+   * wait for each other, so keep ranges short.
    */
   fetchRange(
     range: StoreRange,
     done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
   ): void;
-  /** The values of many keys as the store was when this was called, in the order asked for. */
+  /** Reads the values of many keys as of this call, in the order given. */
   fetchMany(
     keys: readonly ByteString[],
     done: (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void,
   ): void;
   /**
-   * Writes all or nothing, durably before `done`; only of its history a part may be there without the rest,
-   * from the first record of it on, and the rest without what it removes of history. Only one batch is under
-   * way at a time. After an error nothing more may be written: the node stops. The operations may be made
-   * while they are gone through, which may go on after the return, and may begin anew: they are the same each
-   * time until `done`, and after it their bytes may change. `isAwaited`: others do not go first, since
-   * somebody waits for just this.
+   * Writes a batch atomically and durably, then calls `done`. History is the exception: after a crash, a
+   * prefix of the batch's history records may be present without the rest, or the rest without its history
+   * deletions.
+   *
+   * Only one batch may be in progress. After an error nothing more may be written, and the node stops.
+   * `operations` may be iterated lazily, after this returns, and more than once. It must yield the same
+   * operations each time until `done`; afterwards their bytes may change. `isAwaited` means that a caller is
+   * blocked on this batch, so it does not yield to other work.
    */
   writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited?: boolean): void;
   /**
@@ -112,27 +114,24 @@ export interface OpenStore extends OrderedStore {
    * reads can be trusted then, and only after a check against the hashes (server/life/store-rebuild.ts).
    */
   readonly needsRebuild?: boolean;
-  /** Bytes of its files when they were last measured. */
+  /** The size of the store's files when last measured. */
   bytesOnDisk(): number;
-  /**
-   * Waits for what is under way, then releases the files. Nothing may be asked of the store
-   * after this call.
-   */
+  /** Waits for pending operations, then releases the files. The store must not be used after this call. */
   close(done: Done): void;
 }
 
-/** The stores of one node, by name. One store is open once at a time. */
+/** The stores of one node, by name. A store can be open only once at a time. */
 export interface Stores {
   /**
-   * Opens a store, making it durably if it is not there. `done` gets `CORRUPT` when it is damaged, `DISK`
-   * when the system refuses.
+   * Opens a store, creating it durably if needed. `done` gets `CORRUPT` for a corrupt store and `DISK` for a
+   * system error.
    */
   open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void;
   /** The names of all stores, sorted. */
   list(done: (error: Error | undefined, names: readonly string[]) => void): void;
   /**
-   * Removes a store that is not open, in whole: durable when `done`, and after a crash before it is there
-   * as it was or gone, never a part of it. One that does not exist is removed already.
+   * Removes a closed store atomically and durably: after a crash it is either intact or gone. Removing a
+   * missing store succeeds.
    */
   remove(name: string, done: Done): void;
 }

@@ -1,10 +1,10 @@
-// What happens in the log and the folder of a node, for those who watch it. Only told: nothing there is
-// decided by who listens, and what is told here must stay true whatever line is made of it.
+// The events that the WAL and the data directory report. They are purely informational: no storage decision
+// depends on a listener, and they state facts independently of how they are logged.
 
 import type { LogIndex } from '../raft/types.js';
 
 export type StorageEvent =
-  /** What a crash left of the last write was cut off; the last index is unknown while the log is read. */
+  /** A torn write was truncated after a crash. `lastIndex` is unknown while the log is still being read. */
   | {
       readonly kind: 'tornTailCut';
       readonly file: string;
@@ -12,18 +12,18 @@ export type StorageEvent =
       readonly bytes: number;
       readonly lastIndex: LogIndex | undefined;
     }
-  /** The disk had no room for the next segment; told once until there is room again. */
+  /** The disk has no space for the next segment. Reported once until space is available again. */
   | { readonly kind: 'logRoomLow'; readonly errno: string; readonly readySegments: number }
   | { readonly kind: 'logRoomAgain'; readonly path: string }
-  /** Others than the account of the node could read the data folder, by its mode: not any more. */
+  /** The data directory was accessible to other users, and its permissions were restricted. */
   | { readonly kind: 'folderNarrowed'; readonly directory: string; readonly mode: string }
-  /** They still can: its mode may not be changed. */
+  /** The data directory is accessible to other users, and its permissions could not be changed. */
   | {
       readonly kind: 'folderOpenToOthers';
       readonly directory: string;
       readonly mode: string;
       readonly error: string;
     }
-  /** There was no file descriptor for this: it is tried again. Told once until there are enough again. */
+  /** An operation ran out of file descriptors and is being retried. Reported once per shortage. */
   | { readonly kind: 'descriptorsShort'; readonly action: string; readonly errno: string }
   | { readonly kind: 'descriptorsAgain' };

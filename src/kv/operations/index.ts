@@ -1,5 +1,5 @@
-// The registry of operations and of the commands of leaders: one rule for each kind, and none can be missing.
-// Who must know something of every operation looks it up here and compares no kinds.
+// The registry of client operations and leader commands. The types require exactly one rule per kind. Other
+// code looks up an operation's properties here instead of switching on its kind.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { ClientOperation, LeaderCommand } from '../commands.js';
@@ -40,13 +40,13 @@ const leaderCommands = { expireTables, raiseFormat, compactHistory, expireLeases
   [K in LeaderCommandKind]: LeaderCommandRule<Extract<LeaderCommand, { kind: K }>>;
 };
 
-/** The rule of each operation: to be asked about operations of its own kind only. */
+/** The rule of each operation. A rule must be called only with operations of its own kind. */
 export const operationRules: Readonly<Record<OperationKind, OperationRule<ClientOperation>>> = operations;
 
 export const leaderCommandRules: Readonly<Record<LeaderCommandKind, LeaderCommandRule<LeaderCommand>>> =
   leaderCommands;
 
-/** Shows a visitor all that an operation may read or write. */
+/** Visits every key and range that an operation may read or write. */
 export function visitTouches(operation: ClientOperation, visitor: TouchVisitor): void {
   operationRules[operation.kind].touches(operation, visitor);
 }

@@ -1,15 +1,15 @@
-// What a command needs of the store before it can be applied.
+// The interface through which a command prefetches data from the store before it is applied.
 
 import type { StoreRange, StoreRecord } from '../store.js';
 
-/** What a command waits for: a range of the store, or for others to have their turn. */
+/** What a command waits for: a range of the store, or the next tick (`'turn'`). */
 export type Needed = StoreRange | 'turn';
 
-/** What a command fetches of the store before it is applied, piece by piece. Has no effect. */
+/** Fetches a command's data in slices before the command is applied. Has no side effects. */
 export interface Load {
   needs(): Needed | undefined;
-  /** The records of the range that `needs` told. Throws CORRUPT. */
+  /** Accepts the records of the range that `needs` returned. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void;
-  /** The command is done. */
+  /** Releases resources when the command is done. */
   close(): void;
 }

@@ -1,5 +1,5 @@
-// What the state machine, the door for requests and the watch over free space must know of an operation: each
-// is declared once, in a file of its own, and the registry (index.ts) names them all.
+// The interface that every operation implements for the state machine, request validation and the free-space
+// check. Each operation is declared in its own file and listed in the registry (index.ts).
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Change } from '../change.js';
@@ -11,10 +11,10 @@ import type { Needed } from './load.js';
 import type { Tables } from '../tables/index.js';
 import type { Session } from '../tables/sessions.js';
 
-/** What operations work on: one for the life of a state machine. */
+/** The state that operations work on. A state machine has one instance. */
 export interface Scope {
   readonly layers: Layers;
-  /** Begun for the command that is applied. */
+  /** Already started for the current command. */
   readonly change: Change;
   readonly tables: Tables;
   readonly software: Software;
@@ -22,7 +22,7 @@ export interface Scope {
 
 export type Access = 'read' | 'write';
 
-/** Sees what an operation touches, in the order of the operation. */
+/** Receives the keys and ranges that an operation touches, in order. */
 export interface TouchVisitor {
   key(access: Access, key: ByteString): void;
   /** `start` (inclusive) .. `end` (exclusive; `undefined`: to the last key). */
@@ -30,34 +30,34 @@ export interface TouchVisitor {
 }
 
 export interface OperationRule<O extends ClientOperation> {
-  /** Whether it can make the store larger: refused where space is short. */
+  /** Whether the operation can grow the store. Such operations are rejected when disk space is low. */
   growsStore(operation: O): boolean;
-  /** Whether it ends the session that it comes by, and so makes room in the table. */
+  /** Whether the operation closes its own session, and so frees space in the session table. */
   readonly endsSession: boolean;
-  /** Whether the session keeps its outcome, so that a repeat is answered with it. */
+  /** Whether the session caches the result for retries. */
   readonly keepsOutcome: boolean;
   /**
-   * Every key and range that the operation may read or write, whatever the state; bounds are as they were
-   * decoded. A key that is written is not told as read too, also when a condition looks at it.
+   * Visits every key and range that the operation may read or write in any state, with bounds as decoded. A
+   * written key is not also reported as read, even if a condition examines it.
    */
   touches(operation: O, visitor: TouchVisitor): void;
   /**
-   * What must come before the operation can be applied; `undefined`: nothing. Called again after each fetch,
-   * or turn. Has no effect but on `run.load`. Absent where single keys are read only, which needs no
-   * fetch.
+   * Returns what the operation must wait for, or `undefined` if it can be applied. Called again after each
+   * fetch or tick. Changes only `run.load`. Operations that read only single keys need no fetch and omit this
+   * method.
    */
   needs?(scope: Scope, run: Run, operation: O): Needed | undefined;
   /**
-   * Runs it. What it writes, it writes through `scope.change`. `undefined`: there is more to do, and it is
-   * called again when others had their turn; nothing of it is seen meanwhile.
+   * Applies the operation, writing only through `scope.change`. Returns `undefined` to yield; it is then
+   * called again on a later tick, and its writes stay invisible meanwhile.
    */
   apply(scope: Scope, run: Run, operation: O, session: Session): KeptResult | undefined;
 }
 
 export interface LeaderCommandRule<C extends LeaderCommand> {
   /**
-   * Runs it; what it does to the state goes into `run.effects`. `undefined`: there is more to do, as with an
-   * operation; what is left is kept in `run.load`.
+   * Applies the command and adds its changes to `run.effects`. Returns `undefined` to yield, like an
+   * operation, and keeps its progress in `run.load`.
    */
   apply(scope: Scope, run: Run, command: C): KeptResult | undefined;
 }

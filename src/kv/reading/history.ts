@@ -1,7 +1,6 @@
-// What was before: the versions of one key, and the changes of many keys in the order in which they happened.
-// Both are read in pieces, from the layers and the store, and end where history was compacted: what a replica
-// still has of what was before does not count. Must never tell a change twice, or of an entry that is applied
-// in part.
+// Reads history: the versions of one key, or the changes of a span in revision order. Both read in slices
+// from the memtables and the store, and stop at the compacted revision even if this replica still holds older
+// records. A change is never returned twice, or from a partly applied entry.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
@@ -17,25 +16,25 @@ import type { Pace, ScanSource } from './scan.js';
 
 export interface KeyHistoryQuery {
   readonly key: ByteString;
-  /** From what the key was then, downwards; 0: now. */
+  /** Start with the key's version at this revision and go back. 0 means the current revision. */
   readonly revision: Revision;
   /** 1 or more. */
   readonly limit: number;
-  /** Of keys and values; one larger change is allowed. */
+  /** The limit on key and value bytes. A single larger change is allowed. */
   readonly bytesMax: number;
 }
 
 export interface ChangesQuery extends KeySpan {
-  /** From the first change behind this place … */
+  /** Start with the first change after this position. */
   readonly after: HistoryPlace;
-  /** … through this revision; 0: through the newest. */
+  /** The last revision to include. 0 means the current revision. */
   readonly revision: Revision;
   readonly limit: number;
   readonly bytesMax: number;
 }
 
 export interface ChangesPage {
-  /** Up to which all is told when there is no more. */
+  /** If `more` is false, the page is complete through this revision. */
   readonly revision: Revision;
   readonly changes: readonly ChangeRecord[];
   readonly more: boolean;
@@ -43,7 +42,7 @@ export interface ChangesPage {
 
 type Done = (error: Error | undefined, page: ChangesPage) => void;
 
-/** Versions of one key, and bytes of their values, that are read at once; one larger value is allowed. */
+/** The versions of one key, and their value bytes, read in one slice. A single larger value is allowed. */
 const stepsMax = 16;
 const pieceBytes = 65_536;
 
@@ -53,7 +52,7 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
   let last: Version | undefined;
   let nextBytes = 0;
   const read = (): void => {
-    // Told anew for each piece: what came before the last version may have been removed meanwhile.
+    // Read again for each slice, because older versions may have been garbage-collected meanwhile.
     const compacted = source.compactedRevision();
     let place =
       last === undefined
@@ -82,14 +81,17 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
 
 const nowhere: Milestone = { revision: 0, sub: 0, valueBytes: 0 };
 
-/** Where to look for the newest change of a key through a revision. */
+/** The position at which to start looking for a key's latest change at or before `revision`. */
 function firstPlace(source: ScanSource, key: ByteString, revision: Revision): Milestone {
   const head = source.layers.head(key);
   if (head === undefined || (head.deleted && head.modRevision <= source.compactedRevision())) return nowhere;
   return firstBack(head, revision);
 }
 
-/** What was before the version of the compacted revision is gone, and a deletion there is none. */
+/**
+ * The next position to read going back. History ends with the version live at the compacted revision, and
+ * compacted tombstones count as absent.
+ */
 function placeBefore(version: Version, revision: Revision, compacted: Revision): Milestone {
   if (version.modRevision <= compacted) return nowhere;
   const skip = version.modRevision > revision ? farthestAfter(version.skips, revision) : undefined;
@@ -107,7 +109,7 @@ export function readChanges(source: ScanSource, query: ChangesQuery, pace: Pace,
   const take = (version: Version): boolean => !isWithin(version.key, query) || page.add(version);
   const goOn = (error: Error | undefined): void => {
     const { revision, sub } = query.after;
-    // Deletions of the compacted revision itself may be gone: it is told whole or not at all.
+    // Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part.
     const failure = error ?? page.refusal(sub === subMax ? revision : revision - 1);
     if (failure !== undefined || page.isOver) return page.tell(failure, done);
     readPiece(source, place, page.revision, (refusal, { versions, reached }) => {
@@ -120,7 +122,7 @@ export function readChanges(source: ScanSource, query: ChangesQuery, pace: Pace,
   pace(goOn, 0);
 }
 
-/** Whether nothing through the revision is left. */
+/** Whether the position is at or past the end of `revision`. */
 function isBehind({ revision: reached, sub }: HistoryPlace, revision: Revision): boolean {
   return reached > revision || (reached === revision && sub === subMax);
 }
@@ -142,7 +144,7 @@ class Page {
     this.bytesMax = query.bytesMax;
   }
 
-  /** False when there was no room for it: the page is over, and there is more. */
+  /** Returns false if the version does not fit. The page is then complete, with `more` set. */
   add(version: Version): boolean {
     const bytes = version.key.length + version.valueBytes;
     const isRoom = this.changes.length < this.limit && this.bytes + bytes <= this.bytesMax;
@@ -163,14 +165,17 @@ class Page {
     return this.more || this.isAtEnd;
   }
 
-  /** `from`: the oldest revision that is read. */
+  /** `from` is the oldest revision to be read. */
   refusal(from: Revision = this.revision): KvorumError | undefined {
     const { source, revision } = this;
     const newest = source.newestRevision();
     return unreadable(revision, newest, 0) ?? unreadable(from, newest, source.compactedRevision());
   }
 
-  /** Through the store, as reads of ranges end: of many that find all in memory none holds up the others. */
+  /**
+   * Completes through the store's callback, as range reads do, so that reads served from memory do not starve
+   * others.
+   */
   tell(failure: Error | undefined, done: Done): void {
     const { revision, changes, more } = this;
     this.source.store.fetchMany([], (error) => done(failure ?? error, { revision, changes, more }));

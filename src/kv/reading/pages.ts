@@ -1,5 +1,5 @@
-// What range and count answer, on top of a scan: one page of records with whether there is more, or a number.
-// Must never return more than a page, nor wait with the first records for the rest of the range.
+// Builds range pages and key counts on top of a scan. A range read returns at most one page and does not wait
+// for the rest of the range.
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -17,7 +17,7 @@ export interface RangeQuery {
   readonly limit: number;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
-  /** 0: now. */
+  /** 0 means the current revision. */
   readonly revision: Revision;
   /** 1 or more. */
   readonly pageRecordsMax: number;
@@ -27,7 +27,7 @@ export interface RangeQuery {
 
 export interface RangePage {
   readonly revision: Revision;
-  /** In the order asked for. */
+  /** In the requested order. */
   readonly records: readonly KeyRecord[];
   /** The range has further records at this revision. */
   readonly more: boolean;
@@ -37,17 +37,17 @@ export interface CountQuery {
   readonly start: ByteString;
   /** Exclusive; `undefined`: to the last key. */
   readonly end: ByteString | undefined;
-  /** 0: now. */
+  /** 0 means the current revision. */
   readonly revision: Revision;
 }
 
-/** Keys found at a revision. */
+/** The number of keys at a revision. */
 export interface Counted {
   readonly revision: Revision;
   readonly count: number;
 }
 
-/** Decoding so many takes far less than a slice of the loop. */
+/** Decoding this many keys takes far less than one time slice of the event loop. */
 const sliceKeysMax = 500;
 const countBatchBytes = 1_048_576;
 
@@ -66,7 +66,8 @@ export function readPage(
 }
 
 /**
- * What was the newest revision has become history, and that was compacted: what is the newest now will do.
+ * Whether a read of the current revision was overtaken by compaction. It can then restart at the new current
+ * revision.
  */
 function isOvertaken({ revision }: { readonly revision: Revision }, error: Error | undefined): boolean {
   return revision === 0 && KvorumError.is(error, 'COMPACTED');
@@ -121,7 +122,7 @@ class Page {
       reverse,
       revision: this.revision,
       wants: keysOnly ? 'heads' : 'values',
-      // One more than wanted tells whether there is more.
+      // One extra key shows whether there are more.
       sliceKeys: Math.min(this.recordsMax + 1, sliceKeysMax),
       batchBytes: pageBytesMax,
       pace,
@@ -132,7 +133,7 @@ class Page {
     const { keysOnly, pageBytesMax } = this.query;
     const recordBytes = key.length + (keysOnly ? 0 : head.valueBytes);
     const fits = this.records.length < this.recordsMax && this.bytes + recordBytes <= pageBytesMax;
-    // A record larger than a page is a page of its own, otherwise nobody could ever read past it.
+    // An oversized record gets its own page. Otherwise no client could read past it.
     if (!fits && this.records.length > 0) {
       this.more = true;
       return false;

@@ -1,6 +1,6 @@
-// Point reads, now and at a revision. Both are synchronous: a key's newest state and its value are two reads
-// of the store at most, an older version a few more on the way back along the key's own history. Must never
-// show an effect of an entry that is applied only in part.
+// Synchronous point reads, at the current or a past revision. The latest state and value take at most two
+// store reads; an older version takes a few more along the key's history. A read never sees a partly applied
+// entry.
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -11,7 +11,7 @@ import { firstBack, nextBack, toRecord } from '../records/version-record.js';
 
 const noBytes = new Uint8Array(0);
 
-/** The record of `key` as it was at `revision`, which is not above the newest one. Throws CORRUPT. */
+/** The record of `key` at `revision`, which must not be in the future. Throws CORRUPT. */
 export function readAt(layers: Layers, key: ByteString, revision: Revision): KeyRecord | undefined {
   const head = layers.head(key);
   if (head === undefined) return undefined;
@@ -25,15 +25,15 @@ export function readAt(layers: Layers, key: ByteString, revision: Revision): Key
   return undefined;
 }
 
-/** More than a read may take at once: it is to be done in pieces, in its turn. */
+/** Marks a read that is too expensive to run synchronously. It must be scheduled and run in slices. */
 export type Heavy = 'heavy';
 
-/** Versions that a point read of the past reads at once. */
+/** The number of versions that a synchronous read of a past revision may visit. */
 const stepsMax = 9;
 
 /**
- * As `readAt`, unless that would read more than so many bytes of values, or step back far: what it costs is
- * known before it is read.
+ * Like `readAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or more than
+ * `stepsMax` versions. Each version's size is known before it is read.
  */
 export function readWithin(
   layers: Layers,
@@ -72,7 +72,7 @@ export function toKeyOnly(key: ByteString, head: Head): KeyRecord {
   };
 }
 
-/** Why nothing can be read at this revision; `undefined`: it can. */
+/** The error for a future or compacted revision, or `undefined` if the revision is readable. */
 export function unreadable(
   revision: Revision,
   newest: Revision,

@@ -1,6 +1,6 @@
-// History in its order, as whole revisions: what readers of changes are made of. It is read in pieces, from
-// the store, where its older part is, and from the layers. Must never give a part of a revision as all of it,
-// nor what compaction may have taken something out of.
+// Reads history in order as whole revisions, for consumers of changes such as watches. It reads in slices,
+// older revisions from the store and newer ones from the memtables. It never returns a partial revision as
+// complete, or one from which compaction may have removed records.
 
 import type { KeyRecord, Revision } from '../commands.js';
 import { failureOf } from '../records/failure.js';
@@ -10,7 +10,7 @@ import type { Layers } from '../layers.js';
 import { unreadable } from './reads.js';
 import type { ScanSource } from './scan.js';
 
-/** All that was written behind a place, through a revision. */
+/** All versions after some position, through revision `through`. */
 export interface Revisions {
   readonly versions: readonly Version[];
   readonly through: Revision;
@@ -18,16 +18,16 @@ export interface Revisions {
 
 export interface HistoryPiece {
   readonly versions: readonly Version[];
-  /** There is nothing else up to here. */
+  /** The slice is complete up to this position. */
   readonly reached: HistoryPlace;
 }
 
-/** Versions in memory that are looked at at a time. */
+/** The number of in-memory versions read per slice. */
 const pieceRecords = 512;
 
 /**
- * The next versions behind a place, through a revision: as many as are read at once. `done` is never called
- * before this returns.
+ * Reads the next slice of versions after `place`, through revision `through`. `done` is never called before
+ * this returns.
  */
 export function readPiece(
   { layers, store }: ScanSource,
@@ -35,7 +35,7 @@ export function readPiece(
   through: Revision,
   done: (error: Error | undefined, piece: HistoryPiece) => void,
 ): void {
-  // What is in memory begins with a revision; all before it is in the store, durably.
+  // The memtables start at a revision boundary, and all earlier revisions are durable in the store.
   const inStore = Math.min(through, (layers.historyFrom ?? Infinity) - 1);
   if (place.revision > inStore || (place.revision === inStore && place.sub === subMax)) {
     const versions = layers.versionsBehind(place, through, pieceRecords);
@@ -57,8 +57,8 @@ export function readPiece(
 }
 
 /**
- * Some revisions behind a place, of the first of which a part may be before it. `done` is never called before
- * this returns; it gets COMPACTED when what is behind the place is gone.
+ * Reads one or more revisions after `place`, which may lie inside the first of them. `done` is never called
+ * before this returns. It gets COMPACTED if history after `place` is gone.
  */
 export function readRevisions(
   source: ScanSource,
@@ -80,7 +80,7 @@ export function readRevisions(
   read(place);
 }
 
-/** What was written after a revision and is in memory: some revisions, and all if there are few. */
+/** The next revisions after `after`, up to about one slice, or `undefined` if they are not in memory. */
 export function revisionsInMemory(layers: Layers, after: Revision, through: Revision): Revisions | undefined {
   if (after < through && after + 1 < (layers.historyFrom ?? Infinity)) return undefined;
   for (let limit = pieceRecords; ; limit *= 2) {
@@ -91,22 +91,22 @@ export function revisionsInMemory(layers: Layers, after: Revision, through: Revi
   }
 }
 
-/** What the key of a version was before it. History must reach back to the version itself. */
+/** The key's record before this version. The version itself must not be compacted. */
 export function previousOf(layers: Layers, version: Version): KeyRecord | undefined {
   const { key, deleted, createRevision, modRevision, previousRevision, previousSub } = version;
-  // Before a creation there was nothing, or a deletion that may be gone.
+  // A creation is preceded by nothing, or by a tombstone that may be gone.
   if (!deleted && createRevision === modRevision) return undefined;
   return toRecord(layers.version(key, previousRevision, previousSub));
 }
 
-/** Of the last revision more may follow: it is left for the next time. `undefined`: it is all there is. */
+/** Drops the last revision if it may be incomplete. Returns `undefined` if no complete revision remains. */
 function wholeRevisions(versions: readonly Version[], reached: HistoryPlace): Revisions | undefined {
   if (reached.sub === subMax) return { versions, through: reached.revision };
   const first = versions.findIndex(({ modRevision }) => modRevision === reached.revision);
   return first <= 0 ? undefined : { versions: versions.slice(0, first), through: reached.revision - 1 };
 }
 
-/** Deletions of the compacted revision itself may be gone: it is told whole or not at all. */
+/** Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part. */
 function compactedSince(source: ScanSource, { revision, sub }: HistoryPlace): Error | undefined {
   const from = sub === subMax ? revision : revision - 1;
   return unreadable(from, source.newestRevision(), source.compactedRevision());

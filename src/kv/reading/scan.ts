@@ -1,8 +1,9 @@
-// Reads over a range of keys, as the whole store was at one revision: in pieces, each fetched from the store,
-// merged with the layers and resolved to the versions of that revision. Writes that are applied meanwhile
-// have higher revisions and are stepped over along each key's history; what a step reads is known before it
-// is read. Must never hold more than a piece in memory, keep a layer beyond the merge that needs it, nor go
-// on without being let.
+// Scans a key range at one revision. Each slice is fetched from the store, merged with the memtables and
+// resolved to the versions of that revision. Concurrent writes have higher revisions and are skipped by
+// following each key's history; the size of each version is known before it is read.
+//
+// A scan holds at most one slice in memory, pins a memtable only for the merge that needs it, and continues
+// only when its `Pace` callback allows.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
@@ -16,9 +17,9 @@ import { decodeVersion, firstBack, nextBack, verified } from '../records/version
 import { unreadable } from './reads.js';
 
 /**
- * Asked between two pieces of a read, each of a bounded number of keys and bytes, and before much is read:
- * `bytes` is what the next piece takes of versions. Calls back once, later and never at once: to go on; with
- * an error to end the read with it.
+ * Paces a read. Called between slices and before any large read; `bytes` is the size of the versions that the
+ * next slice reads. It must call `goOn` exactly once and asynchronously: without an error to continue, or
+ * with one to abort the read.
  */
 export type Pace = (goOn: Done, bytes: number) => void;
 
@@ -26,36 +27,39 @@ export interface ScanPlan {
   readonly span: KeySpan;
   readonly reverse: boolean;
   readonly revision: Revision;
-  /** What `visit` must be told of each record beside its key; what it is not told is not read. */
+  /** What `visit` needs besides the key. Nothing else is read. */
   readonly wants: 'nothing' | 'heads' | 'values';
-  /** Keys to look at in one piece; 1 or more. */
+  /** Keys to examine per slice; 1 or more. */
   readonly sliceKeys: number;
-  /** What is read of versions in one piece, bytes of keys and values; one larger version is allowed. */
+  /** Key and value bytes to read per slice. A single larger version is allowed. */
   readonly batchBytes: number;
   readonly pace: Pace;
 }
 
-/** What a scan needs of the machine. */
+/** What a scan needs from the state machine. */
 export interface ScanSource {
   readonly store: OrderedStore;
   readonly layers: Layers;
   /** The newest revision that readers may see. */
   newestRevision(): Revision;
-  /** The oldest one whose history is kept. */
+  /** The oldest readable revision. */
   compactedRevision(): Revision;
 }
 
 /**
- * Called with each record in order: its version if the plan wants values, else its head, which means nothing
- * when the plan wants nothing. `false` ends the scan.
+ * Called for each record in order. `version` is set if the plan wants values. `head` is meaningless if the
+ * plan wants nothing. Returning `false` ends the scan.
  */
 export type Visit = (key: ByteString, head: Head, version: Version | undefined) => boolean;
 
-/** One key on the way to its version at the plan's revision. */
+/** The progress of resolving one key to its version at the plan's revision. */
 interface Step {
   readonly key: ByteString;
   readonly head: Head;
-  /** The place in history to read next, and the length of its value; revision 0: nothing is to be read. */
+  /**
+   * The history position to read next, and the length of its value. Revision 0 means that nothing remains to
+   * be read.
+   */
   wantedRevision: Revision;
   wantedSub: number;
   wantedBytes: number;
@@ -66,15 +70,18 @@ interface Step {
 
 /** Keys resolved at a time. */
 const batchKeys = 256;
-/** So few keys are not worth a fetch for each step back: they are read one by one, so many in one piece. */
+/**
+ * Up to `singleKeysMax` keys are read synchronously instead of with one fetch per step back, with at most
+ * `singleReadsMax` reads per slice.
+ */
 const singleKeysMax = 8;
 const singleReadsMax = 64;
-/** So little of values is read without asking. */
+/** Up to this many value bytes are read without pacing. */
 const unpacedBytesMax = 65_536;
 
 /**
- * Visits the records of a span at a revision. `done` is never called before this returns; it gets
- * FUTURE_REVISION, or COMPACTED, also when that comes while it reads: then nothing more is visited.
+ * Visits the records of a span at a revision. `done` is never called before this returns. It gets
+ * FUTURE_REVISION or COMPACTED if the revision is unreadable; a compaction during the scan also stops it.
  */
 export function scan(source: ScanSource, plan: ScanPlan, visit: Visit, done: Done): void {
   new Scan(source, plan, visit, done).begin();
@@ -85,7 +92,7 @@ class Scan {
   private readonly plan: ScanPlan;
   private readonly visit: Visit;
   private readonly done: Done;
-  /** What is not covered by slices yet. */
+  /** The part of the span that remains to be fetched. */
   private left: KeySpan;
   private candidates: readonly Candidate[] = [];
   private position = 0;
@@ -102,7 +109,7 @@ class Scan {
   begin(): void {
     const refusal = this.refusal();
     if (refusal !== undefined || isEmpty(this.left)) {
-      // Through the store, so that the callback comes after the return here as everywhere.
+      // Go through the store so that the callback is asynchronous here too.
       this.source.store.fetchMany([], (error) => this.finish(error ?? refusal));
       return;
     }
@@ -110,7 +117,7 @@ class Scan {
     else this.fetchSlice();
   }
 
-  /** As a point read does: the key's state is mostly in memory, and an iterator costs more than it. */
+  /** Reads a single key like a point read. Its state is usually cached, and an iterator would cost more. */
   private lookUp(): void {
     const { layers } = this.source;
     const key = this.left.start;
@@ -126,9 +133,9 @@ class Scan {
     const { sliceKeys, reverse, revision } = this.plan;
     const { start, end } = this.left;
     const hold = layers.openHold();
-    // Keys that existed at the revision may by now have only a tombstone in the store. Deletions that are not
-    // written yet, and those after this moment, stay in the layers for as long as the hold is open: then the
-    // tombstones need not be read, of which there are many where keys come and go, as below a lock.
+    // A key that existed at the revision may have only a tombstone in the store by now. Unflushed and future
+    // deletions stay in the memtables while the hold is open. If they are the only ones after the revision,
+    // skip the stored tombstones, which are numerous where keys churn, as under a lock.
     const isWritten = revision + 1 < (layers.unwrittenFrom ?? Infinity);
     const tombstonesToo = isWritten && this.source.newestRevision() > revision;
     const merged = (
@@ -194,7 +201,7 @@ class Scan {
     return step;
   }
 
-  /** A version of the step's key was read: it is the one, or tells where the one before it is. */
+  /** Handles a version of the step's key: it is either the wanted one or points to an older one. */
   private take(step: Step, version: Version): void {
     if (version.modRevision > this.plan.revision) {
       want(step, nextBack(version, this.plan.revision));
@@ -206,7 +213,7 @@ class Scan {
     step.version = version;
   }
 
-  /** Reads back along the history of all keys of the batch that are newer, until none is. */
+  /** Follows the history of each key in the batch back until none is newer than the plan's revision. */
   private walkBack(batch: readonly Step[]): void {
     const newer = batch.filter(({ wantedRevision }) => wantedRevision > this.plan.revision);
     if (newer.length === 0) return this.readFrom(batch, 0);
@@ -220,7 +227,7 @@ class Scan {
     }, bytes);
   }
 
-  /** How many of the steps may be read at once; at least one. */
+  /** How many of the steps fit in one read; at least one. */
   private fitting(steps: readonly Step[]): number {
     let bytes = 0;
     for (const [at, step] of steps.entries()) {
@@ -264,15 +271,15 @@ class Scan {
     });
   }
 
-  /** Tombstones and older versions have nothing to be compared with. */
+  /** Only the current version can be verified against the head. Tombstones and older versions cannot. */
   private accept(step: Step, version: Version): void {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
     this.take(step, isCurrent ? verified(step.head, version) : version);
-    // Not of ranges: one pass over many keys would push out all that is in use.
+    // Range reads do not fill the cache, because one large scan would evict the working set.
     if (isCurrent && isOneKey(this.plan.span)) this.source.layers.keepFetched(version);
   }
 
-  /** Reads what must be told of the batch's records, as much as may be read at once, and tells it. */
+  /** Reads the versions that the visitor needs, one bounded chunk at a time, and delivers them. */
   private readFrom(batch: readonly Step[], from: number): void {
     const wanted: Step[] = [];
     let to = from;
@@ -293,7 +300,7 @@ class Scan {
 
   private mustRead({ wantedRevision, wantedBytes, absent }: Step): boolean {
     if (absent || wantedRevision === 0) return false;
-    // What has a value is no tombstone, and more need not be known.
+    // A version with a non-empty value is not a tombstone, which is all that a count needs to know.
     return this.plan.wants !== 'nothing' || wantedBytes === 0;
   }
 
@@ -302,7 +309,7 @@ class Scan {
       const step = batch[at] as Step;
       if (step.absent) continue;
       const { version } = step;
-      // Nothing is kept of what was told.
+      // Do not retain delivered versions.
       step.version = undefined;
       if (!this.visit(step.key, version ?? step.head, version)) return this.finish(undefined);
     }
@@ -324,14 +331,20 @@ class Scan {
     return unreadable(plan.revision, source.newestRevision(), source.compactedRevision());
   }
 
-  /** After others had their turn. What was compacted meanwhile may be missing in what was just read. */
+  /**
+   * Continues after a yield. Rechecks the revision, because a compaction meanwhile may have removed records
+   * from what was just read.
+   */
   private resume(work: () => void): void {
     const refusal = this.refusal();
     if (refusal === undefined) this.contained(work);
     else this.finish(refusal);
   }
 
-  /** A damaged store fails this read; anything else is a bug, or the caller's, and not to be caught here. */
+  /**
+   * A corrupt or failing store fails this read. Any other error is a bug or comes from the caller, and is
+   * rethrown.
+   */
   private contained(work: () => void): void {
     try {
       work();

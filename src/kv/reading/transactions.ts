@@ -1,7 +1,7 @@
-// What the steps of a transaction gave, made from history by the node that answers: for the first answer as
-// for that to a repeat, so that the state machine keeps no more than which way it took. Each step sees what
-// was there before, and what the steps before it have written. Transactions that write nothing are judged
-// here as well, at one revision. Never more is read than a transaction may read.
+// Rebuilds the results of a transaction's steps from history. The responding node does this for the first
+// response and for retries alike, so the state machine only has to keep the branches taken. Each step sees
+// the prior state plus the writes of earlier steps. Read-only transactions are also evaluated here, at one
+// revision. All reads stay within the transaction limits.
 
 import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -23,36 +23,36 @@ import { isSpan, isWithin, stepsOn, type PlainStep } from '../operations/transac
 import type { RangePage, RangeQuery } from './pages.js';
 import type { Heavy } from './reads.js';
 
-/** What a step that is no put gave. */
+/** The result of any step other than a plain put. */
 export interface StepResult {
   /** Keys deleted. */
   readonly count: number;
-  /** The span has further keys than those that were asked for. */
+  /** The span has more keys than the step's limit. */
   readonly more: boolean;
-  /** What was read, or what a value or a key that was made has become. */
+  /** The records read, or the record written by an atomic update or a sequential put. */
   readonly records: readonly KeyRecord[];
 }
 
-/** Asks for pages, is given them, and ends with what came of it. */
+/** A coroutine that yields range queries, receives their pages, and returns its result. */
 export type Reading<T> = Generator<RangeQuery, T, RangePage>;
 
-/** The record of a key at a revision from 1, if it may be read at once. */
+/** Reads a key synchronously at a revision of 1 or more, or returns `'heavy'`. */
 export type ReadNow = (key: ByteString, revision: Revision) => KeyRecord | undefined | Heavy;
 
 const pageRecordsMax = 1_000;
 
-/** What the transaction gave that has this outcome; nothing for puts. */
+/** Reads the step results of an executed transaction. Plain puts have none. */
 export function* readOutcome(
   operation: TransactionOperation,
   { revision, count, path = '' }: KeptResult,
   readNow: ReadNow,
 ): Reading<StepResult[]> {
-  // Without any write it has no revision of its own.
+  // A transaction without writes has no revision of its own.
   const before = count === 0 ? revision : revision - 1;
   return yield* new Results(before, revision, new Reader(readNow)).of(stepsOn(operation, path));
 }
 
-/** Judges and does a transaction that writes nothing, at `revision`. */
+/** Evaluates a read-only transaction at `revision`. */
 export function* readTransaction(
   operation: TransactionOperation,
   revision: Revision,
@@ -95,10 +95,10 @@ function* judge(reader: Reader, compare: Compare, revision: Revision): Reading<b
 
 type Selection = Omit<RangeStep, 'kind'>;
 
-/** What a transaction may read that nobody has looked at before. */
+/** Enforces the read limits for a read-only transaction, which has no plan that counted its reads. */
 class Budget {
   private readonly count = new KeyCount(true);
-  /** The compares are done: what is read from here on goes into the response. */
+  /** Set once the compares are done. All further reads go into the response. */
   isReturning = false;
   private bytes = 0;
 
@@ -117,13 +117,13 @@ class Reader {
   private readonly readNow: ReadNow;
   private readonly budget: Budget | undefined;
 
-  /** Without a budget: what is read was counted when the transaction was planned. */
+  /** Omit `budget` if the reads were already counted when the transaction was planned. */
   constructor(readNow: ReadNow, budget?: Budget) {
     this.readNow = readNow;
     this.budget = budget;
   }
 
-  /** The record of a key in an array, which is empty when there was none. */
+  /** Returns the key's record in an array, which is empty if the key did not exist. */
   *key(key: ByteString, revision: Revision, keysOnly = false): Reading<KeyRecord[]> {
     const record = revision === 0 ? undefined : this.readNow(key, revision);
     if (record === undefined) return [];
@@ -135,7 +135,7 @@ class Reader {
     return (yield* this.span(one, revision, () => true)).records;
   }
 
-  /** The first records of a span that are wanted, and whether there are more of them. */
+  /** The first records of a span that pass `isWanted`, and whether there are more. */
   *span(
     selection: Selection,
     revision: Revision,
@@ -145,7 +145,7 @@ class Reader {
     const { limit, reverse, keysOnly } = selection;
     let { start, end } = selection;
     for (let isOver = revision === 0; !isOver;) {
-      // One more than wanted tells whether there is more.
+      // One extra record shows whether there are more.
       const pageLimit = Math.min(limit + 1 - records.length, pageRecordsMax);
       const bounds = { pageRecordsMax, pageBytesMax: kvLimits.transactionReadBytesMax };
       const page = yield { start, end, limit: pageLimit, reverse, keysOnly, revision, ...bounds };
@@ -173,7 +173,7 @@ class Results {
   private readonly put = new Set<ByteString>();
   private readonly deleted = new Set<ByteString>();
   private readonly deletedSpans: KeySpan[] = [];
-  /** The keys that were made of each prefix, those that no step was told of yet. */
+  /** For each prefix, the generated sequential keys not yet matched to a step. */
   private readonly stamped = new Map<ByteString, IterableIterator<KeyRecord>>();
 
   constructor(before: Revision, after: Revision, reader: Reader) {
@@ -227,7 +227,7 @@ class Results {
     }
   }
 
-  /** The next key that this revision has made of a prefix. */
+  /** The next sequential key that this revision generated for a prefix. */
   private *made(prefix: ByteString): Reading<KeyRecord[]> {
     let left = this.stamped.get(prefix);
     if (left === undefined) {
@@ -244,7 +244,7 @@ class Results {
     return [record];
   }
 
-  /** What was there before and is not written by earlier steps, and what they put, in one order. */
+  /** Merges the prior records that earlier steps did not touch with the records that they put. */
   private *range(step: RangeStep): Reading<{ records: KeyRecord[]; more: boolean }> {
     const { limit, reverse, keysOnly } = step;
     const isOld = (key: ByteString) => !this.put.has(key) && !this.isDeleted(key);

@@ -1,8 +1,10 @@
-// Reading records throws what is wrong with them; callers that answer through callbacks need it as a value.
+// Converts a thrown decoding error into a value, for code that reports errors through callbacks.
 
 import { KvorumError } from '../../base/errors.js';
 
-/** Runs `work`; the KvorumError that it threw. Anything else is a bug and goes through. */
+/**
+ * Runs `work` and returns the KvorumError that it threw, if any. Any other error is a bug and is rethrown.
+ */
 export function failureOf(work: () => void): KvorumError | undefined {
   try {
     work();

@@ -1,15 +1,15 @@
-// The way from the newest version of a key to an old one, in few steps however many versions are between: a
-// skip list along the key's history. Versions and tombstones of a key are numbered from 1. One whose number
-// is a multiple of 8, of 64 and so on also names the last such multiple before it; the newest state of the
-// key names the newest of each, its milestones. Follows from history alone: it is the same on all replicas.
+// A skip list over each key's history, which reaches any old version in logarithmically many reads. A key's
+// versions and tombstones are numbered from 1. A version whose number is a multiple of 8, 64 and so on also
+// links to the previous multiple of each. The key's head links to the latest multiple of each power; these
+// links are its milestones. The list depends only on history, so it is the same on all replicas.
 
 import type { Revision } from '../commands.js';
 
-/** An earlier version of the same key. */
+/** A link to an earlier version of the same key. */
 export interface Milestone {
   readonly revision: Revision;
   readonly sub: number;
-  /** Length of its value: what reading it costs is known before it is read. */
+  /** The length of that version's value, so the cost of reading it is known in advance. */
   readonly valueBytes: number;
 }
 
@@ -17,10 +17,10 @@ const stride = 8;
 
 export const noMilestones: readonly Milestone[] = [];
 
-/** Stands where one was that compaction has put out of reach: no way leads there any more. */
+/** Replaces a link to a compacted version. */
 const outOfReach: Milestone = { revision: 0, sub: 0, valueBytes: 0 };
 
-/** Milestones of a key with a history of so many versions and tombstones. */
+/** The number of milestones of a key with `historyLength` versions and tombstones. */
 export function milestoneCount(historyLength: number): number {
   let count = 0;
   for (let left = historyLength; left >= stride; left = Math.floor(left / stride)) count++;
@@ -28,36 +28,36 @@ export function milestoneCount(historyLength: number): number {
 }
 
 /**
- * As they are written from now on: what compaction has put out of reach some replicas still know, and others
- * never did.
+ * Clears links to compacted versions before they are written. Some replicas still have those links and others
+ * never did, but all must write the same bytes.
  */
 export function milestonesInReach(
   milestones: readonly Milestone[],
   compactedRevision: Revision,
 ): readonly Milestone[] {
-  // The oldest one is the last.
+  // Milestones are ordered newest first.
   const gone = milestones.findIndex(({ revision }) => revision <= compactedRevision);
   if (gone < 0 || milestones[gone]?.revision === 0) return milestones;
   return milestones.map((milestone, at) => (at < gone ? milestone : outOfReach));
 }
 
-/** Of a key with a history of so many versions and tombstones, of which none is known. */
+/** Cleared milestones for a key with `historyLength` versions and tombstones, none of which is available. */
 export function unknownMilestones(historyLength: number): readonly Milestone[] {
   const count = milestoneCount(historyLength);
   return count === 0 ? noMilestones : Array.from({ length: count }, () => outOfReach);
 }
 
-/** How many milestones before it version `number` of a key names. */
+/** The number of skip links in a key's version `number`. */
 export function skipCount(number: number): number {
   return number % stride === 0 ? Math.min(ranksOf(number), milestoneCount(number - 1)) : 0;
 }
 
-/** Which ones, where `milestones` are those before it. */
+/** The skip links of version `number`, given the key's milestones before it. */
 export function skipsOf(number: number, milestones: readonly Milestone[]): readonly Milestone[] {
   return number % stride === 0 ? milestones.slice(0, ranksOf(number)) : noMilestones;
 }
 
-/** The milestones once it is there: the version with this number, at this place in history. */
+/** The key's milestones after version `number` is written at (`revision`, `sub`). */
 export function milestonesAfter(
   number: number,
   milestones: readonly Milestone[],
@@ -73,7 +73,7 @@ export function milestonesAfter(
   return after;
 }
 
-/** The oldest of them that is newer than `revision`: none that is looked for is passed. */
+/** The oldest link that is still newer than `revision`, so following it cannot overshoot. */
 export function farthestAfter(milestones: readonly Milestone[], revision: Revision): Milestone | undefined {
   for (let at = milestones.length - 1; at >= 0; at--) {
     const milestone = milestones[at];
@@ -82,7 +82,7 @@ export function farthestAfter(milestones: readonly Milestone[], revision: Revisi
   return undefined;
 }
 
-/** Of how many powers of `stride` the number is a multiple. */
+/** The number of times that `stride` divides `number`. */
 function ranksOf(number: number): number {
   let ranks = 0;
   for (let left = number; left > 0 && left % stride === 0; left /= stride) ranks++;

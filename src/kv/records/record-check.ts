@@ -1,29 +1,29 @@
-// What finds bits that flip in the records of the store: LevelDB does not compare its checksums when it
-// reads. Every record ends with a check of what stands before it; a version has a check made from the hash of
-// its record, which is there anyway, so that values are hashed once. It detects accidents, not an attacker.
+// Record checksums. They detect bit flips, since LevelDB does not verify its own checksums on reads. A record
+// ends with a checksum of the preceding bytes. A version's checksum is instead derived from its record hash,
+// so each value is hashed only once. They protect against accidents, not attackers.
 
 import { signedWordAt, writeWord, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import type { Revision } from '../commands.js';
 import type { Milestone } from './milestones.js';
 
-/** Length of a check, bytes. */
+/** The length of a checksum. */
 export const checkBytes = 4;
 
-/** Fills the last bytes of a record with the check of all before them. */
+/** Writes the checksum into the last bytes of a record. */
 export function sealRecord(record: Buffer): Buffer {
   const end = record.length - checkBytes;
   writeWord(record, checkOf(record, end), end);
   return record;
 }
 
-/** Whether a record is as it was when it was sealed. */
+/** Whether a record's checksum matches. */
 export function isSealed(record: Uint8Array): boolean {
   const end = record.length - checkBytes;
   return end >= 0 && signedWordAt(record, end) === checkOf(record, end);
 }
 
-/** The hash of a version's record (or deletion), and how it leads to those before it. */
+/** The inputs of a version's checksum: its record or deletion hash, and its links to earlier versions. */
 interface Checked {
   readonly hashHigh: number;
   readonly hashLow: number;
@@ -36,14 +36,14 @@ interface Checked {
   readonly skips: readonly Milestone[];
 }
 
-/** The check of a version, as a signed word. */
+/** The checksum of a version, as a signed word. */
 export function checkOfVersion(version: Checked): number {
   const { key, deleted, hashHigh, hashLow, historyLength, skips } = version;
   const { previousRevision, previousSub, previousValueBytes } = version;
   const hash = new Hash64(hashHigh, hashLow).number(previousRevision).number(previousSub);
   hash.number(previousValueBytes).number(historyLength);
   for (const { revision, sub, valueBytes } of skips) hash.number(revision).number(sub).number(valueBytes);
-  // The length, which says where the key ends and the value begins; below 0 for a deletion, whatever its key.
+  // The key length marks where the value starts. It is negative for a deletion, even with an empty key.
   return hash.number(deleted ? -key.length - 1 : key.length).lowWord();
 }
 

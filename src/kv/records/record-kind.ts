@@ -1,19 +1,19 @@
-// What is declared once for each kind of record in a store; the registry (record-kinds.ts) names them all.
+// The interface that describes one kind of store record. All kinds are listed in record-kinds.ts.
 
 import type { ByteString } from '../../base/bytes.js';
 
 /**
- * What a snapshot does with records of a kind: `history`, `table` and `end` are its parts; `follows`: they
- * are not sent and come out of history; `local`: they speak of one store only and never leave it.
+ * How a snapshot treats a record kind. `history`, `table` and `end` are the snapshot's three parts. `follows`
+ * records are not sent but derived from history. `local` records describe one store and never leave it.
  */
 export type SnapshotRole = 'history' | 'table' | 'end' | 'follows' | 'local';
 
 export interface RecordKind<T> {
-  /** The key of the one record; or, with a `/` at its end, what the keys of all of them begin with. */
+  /** The key of a single record or, if it ends in `/`, the prefix of all records of this kind. */
   readonly keys: ByteString;
   readonly inSnapshot: SnapshotRole;
   encode(value: T): Uint8Array;
-  /** Throws CORRUPT for a record that is not of this kind, or not as it was written. */
+  /** Throws CORRUPT if the record is malformed or fails its checksum. */
   decode(storeKey: ByteString, record: Uint8Array): T;
 }
 

@@ -1,20 +1,19 @@
-// Every key and every record of the state machine in the ordered store, in one place:
-//   L/<key>              the key as it is now, fixed size, without its value
-//   T/<key>              the last tombstone of a key that is deleted now; a key has L or T or neither
-//   V/<revision><sub>    one version (or tombstone) of one key, with its value; never changed once written.
-//                        Above the revision of M/applied: left of a batch that a crash cut short, as it will
-//                        be written again
-//   G/<revision>         what the versions through there have superseded (records/superseded.ts)
+// The store's key layout, and the encoding of its head and metadata records:
+//   L/<key>              the head of a live key: its metadata without the value
+//   T/<key>              the latest tombstone of a deleted key; a key has L, T or neither
+//   V/<revision><sub>    one immutable version (with its value) or tombstone. Records above the revision of
+//                        M/applied are left over from an interrupted batch and will be rewritten unchanged
+//   G/<revision>         the versions superseded through that revision (records/superseded.ts)
 //   S/<session id>       one client session
-//   R/<revision>         when it was written (tables/moments.ts)
-//   E/<lease id>         one lease; E/<lease id><key>: a key that ends with it (tables/leases.ts)
-//   E/<0xff><page>       the deadlines of leases that were kept (tables/deadline-pages.ts)
-//   C/members            who the members are (tables/configuration.ts)
-//   M/applied            what the store is the state of; last in every batch
-//   M/removal            how much of what compaction made superfluous is gone from this store
-//   M/staging            instead of M/applied: what has arrived of a snapshot that is not whole yet
-// Numbers are big endian, so that the order of V is the order of history. Must never read a record it does
-// not understand: wrong lengths, kinds and numbers are CORRUPT.
+//   R/<revision>         a revision timestamp (tables/moments.ts)
+//   E/<lease id>         one lease; E/<lease id><key> is a key attached to it (tables/leases.ts)
+//   E/<0xff><page>       the deadlines of renewed leases (tables/deadline-pages.ts)
+//   C/members            the cluster membership (tables/configuration.ts)
+//   M/applied            the applied index, revision and hashes; last in every batch
+//   M/removal            the progress of garbage collection in this store
+//   M/staging            replaces M/applied while a snapshot is being received, and records its progress
+// Numbers are big endian, so V sorts in history order. Decoding is strict: an invalid length, kind or number
+// is CORRUPT.
 
 import {
   asBuffer,
@@ -34,100 +33,102 @@ import { checkBytes, isSealed, sealRecord } from './record-check.js';
 import type { HistoryPrefix, StoreRange } from '../store.js';
 
 /**
- * Raised when the meaning of any record changes, and the version of the data folder with it
- * (storage/folder/data-folder.ts). A store of a newer version is refused.
+ * Increment this, and the data directory's version (storage/folder/data-folder.ts), whenever the meaning of a
+ * record changes. A store with a newer version is rejected.
  */
 const storeFormatVersion = 6;
-/** Of an applied record that knows of no compaction: what a state is written as before it can have any. */
+/**
+ * The version of an applied record without compaction fields. It is written as long as those fields are 0.
+ */
 const plainFormatVersion = 5;
 
-/** The newest state of a key, or of its deletion: all that `L/` or `T/` tells. */
+/** The latest state of a key without its value: the contents of its `L/` or `T/` record. */
 export interface Head {
-  /** A tombstone: it has no value, and what tells of one is 0. */
+  /** True for a tombstone, which has no value and 0 in the fields that describe one. */
   readonly deleted: boolean;
   /** Revision of this version or of the deletion. */
   readonly modRevision: Revision;
-  /** Place among the keys written by the same revision, from 0. */
+  /** The position of the write within its revision, from 0. */
   readonly sub: number;
   readonly createRevision: Revision;
   readonly version: number;
   readonly leaseId: number;
-  /** Length of the value, bytes. */
+  /** The length of the value. */
   readonly valueBytes: number;
   /** Hash of the record as two signed 32-bit words; 0, 0 for a tombstone that was read from the store. */
   readonly hashHigh: number;
   readonly hashLow: number;
-  /** Versions and tombstones of the key up to this one. */
+  /** The number of the key's versions and tombstones, including this one. */
   readonly historyLength: number;
-  /** On the way back to old versions (milestones.ts); none in what was read from `V/`. */
+  /** Skip-list links to old versions (milestones.ts). Empty in a version read from `V/`. */
   readonly milestones: readonly Milestone[];
 }
 
-/** One version of one key with all that `V/` tells. */
+/** One version of a key: the contents of a `V/` record. */
 export interface Version extends Head {
   readonly key: ByteString;
   readonly value: Uint8Array;
-  /** The version or tombstone of the same key before this one; 0 when there is none. */
+  /** The key's previous version or tombstone, or 0 if there is none. */
   readonly previousRevision: Revision;
   readonly previousSub: number;
-  /** Length of its value: what reading it costs is known before it is read. */
+  /** The length of the previous value, so the cost of reading it is known in advance. */
   readonly previousValueBytes: number;
-  /** Milestones before this one that it leads to. */
+  /** This version's skip-list links to earlier versions. */
   readonly skips: readonly Milestone[];
 }
 
-/** What the store is the state of. Hashes (state-hash.ts) are two unsigned 32-bit words each. */
+/** Describes the state that the store holds. Each hash (state-hash.ts) is two unsigned 32-bit words. */
 export interface AppliedRecord {
-  /** The last entry whose effects the store holds, in whole and all before it too. */
+  /** The store holds the complete effects of all entries through this index. */
   readonly appliedIndex: number;
-  /** Of that entry. */
+  /** The term of that entry. */
   readonly term: number;
   readonly stateHigh: number;
   readonly stateLow: number;
   readonly contentHigh: number;
   readonly contentLow: number;
-  /** Of the last write; 0 before the first one. */
+  /** The revision of the last write; 0 before the first. */
   readonly revision: Revision;
-  /** The newest stamps among the entries applied. */
+  /** The latest timestamps of the applied entries. */
   readonly clusterTimeMs: number;
   readonly wallTimeMs: number;
-  /** Of the state: decides which commands have an effect (format-level.ts). */
+  /** The state's format level, which decides which commands take effect (format-level.ts). */
   readonly formatLevel: number;
-  /** The sum of the hashes of all records of tables. */
+  /** The sum of the hashes of all table records. */
   readonly tablesHigh: number;
   readonly tablesLow: number;
-  /** History is readable from this revision on; 0: all of it is. */
+  /** The oldest readable revision; 0 if nothing is compacted. */
   readonly compactedRevision: Revision;
-  /** Of all versions and tombstones that were ever superseded, estimated. */
+  /** The estimated size of all versions and tombstones ever superseded. */
   readonly supersededBytes: number;
 }
 
 /**
- * What is gone of a store's history: everything that was superseded through `done`, and tombstones through
- * there; of what is after that and through `begun`, either all or nothing.
+ * The progress of garbage collection in a store. Tombstones and versions superseded through revision `done`
+ * are gone. Those after `done` and through `begun` are either all gone or all present.
  */
 export interface RemovalRecord {
   readonly begun: Revision;
   readonly done: Revision;
 }
 
-/** How much of a snapshot has arrived, and what its current records add up to. */
+/** How much of a snapshot has been received, and the content hash of its live records so far. */
 export interface StagingRecord extends HistoryPlace {
   readonly contentHigh: number;
   readonly contentLow: number;
-  /** Of the history that arrived. */
+  /** The garbage collection progress of the received history. */
   readonly removal: RemovalRecord;
-  /** What arrived was written when history was compacted through here, at least. */
+  /** A lower bound of the compacted revision at the time the received records were written. */
   readonly compactedRevision: Revision;
 }
 
-/** A place in history: the record at `revision`, `sub`; 0, 0 stands before the first one. */
+/** A position in history: the record at (`revision`, `sub`). (0, 0) precedes the first record. */
 export interface HistoryPlace {
   readonly revision: Revision;
   readonly sub: number;
 }
 
-/** As large as the place within a revision can be. */
+/** The largest position within a revision. */
 export const subMax = 0xffff_ffff;
 
 export const appliedKey: ByteString = 'M/applied';
@@ -143,17 +144,17 @@ export const momentPrefix = 'R/';
 export const leasePrefix = 'E/';
 export const configurationPrefix = 'C/';
 export const supersededPrefix = 'G/';
-/** After all keys that begin so. */
+/** The exclusive end of that prefix. */
 export const supersededEnd = 'G0';
-// '0' follows '/', so these are the exclusive ends of the folders.
+// '0' follows '/', so these are the exclusive ends of the prefixes.
 const liveEnd = 'L0';
 const tombstoneEnd = 'T0';
 
 const prefixLength = 2;
-// Without milestones and check.
+// Sizes without milestones and checksum.
 const liveBytes = 56;
 const tombstoneBytes = 20;
-/** In a record. */
+/** The encoded size of a milestone. */
 export const milestoneBytes = 16;
 const plainAppliedBytes = 72 + checkBytes;
 const appliedBytes = 88 + checkBytes;
@@ -194,7 +195,7 @@ export function versionKey(revision: Revision, sub: number): ByteString {
   );
 }
 
-/** The place in history that a key of `V/` names; `undefined` for any other key. */
+/** The history position that a `V/` key encodes; `undefined` for any other key. */
 export function placeOf(storeKey: ByteString): HistoryPlace | undefined {
   if (storeKey.length !== versionKeyLength || !storeKey.startsWith('V/')) return undefined;
   const high = wordOfKey(storeKey, 2);
@@ -208,12 +209,12 @@ function wordOfKey(key: ByteString, offset: number): number {
   return ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
 }
 
-/** The part of a store key after its folder: a user's key, or a session id. */
+/** A store key without its prefix: a user key or a session id. */
 export function withoutPrefix(storeKey: ByteString): ByteString {
   return storeKey.slice(prefixLength);
 }
 
-/** Keys of `start` .. `end` that exist now. `end` undefined: to the last key. */
+/** The store range of the live keys in `start` .. `end`. An undefined `end` means no upper bound. */
 export function liveRange(
   start: ByteString,
   end: ByteString | undefined,
@@ -223,7 +224,7 @@ export function liveRange(
   return { start: livePrefix + start, end: end === undefined ? liveEnd : livePrefix + end, limit, reverse };
 }
 
-/** As `liveRange`, for keys that are deleted now. */
+/** Like `liveRange`, for tombstones. */
 export function tombstoneRange(
   start: ByteString,
   end: ByteString | undefined,
@@ -234,37 +235,39 @@ export function tombstoneRange(
   return { start: tombstonePrefix + start, end: last, limit, reverse };
 }
 
-/** Records whose keys begin with `prefix`, which ends in `/`: those after the key `after`, all with ''. */
+/**
+ * The records under `prefix`, which ends in `/`, that follow the key `after`. Pass '' to start at the first.
+ */
 export function folderRange(prefix: ByteString, after: ByteString, limit: number): StoreRange {
   const start = after === '' ? prefix : `${after}\x00`;
   return { start, end: `${prefix.slice(0, -1)}0`, limit, reverse: false };
 }
 
-/** History after a place, through the revision `through`. */
+/** History after a position, through revision `through`. */
 export function historyAfter({ revision, sub }: HistoryPlace, through: Revision, limit: number): StoreRange {
   const end = versionKey(through + 1, 0);
   return { start: `${versionKey(revision, sub)}\x00`, end, limit, reverse: false };
 }
 
-/** As `historyAfter`, in pages of bounded bytes. The end is where there is nothing more. */
+/** Like `historyAfter`, with a byte limit per page. Only an empty page marks the end. */
 export function historyPage(place: HistoryPlace, through: Revision): StoreRange {
   return { ...historyAfter(place, through, historyPageRecords), bytesMax: historyPageBytes };
 }
 
-/** What decoding takes of a turn: some two milliseconds. */
+/** Decoding one page takes about two milliseconds. */
 const historyPageRecords = 512;
 const historyPageBytes = 262_144;
 
-/** The last record of history, or the last one through a place. */
+/** The last history record, or the last one at or before a position. */
 export function historyEnd(through: HistoryPlace | undefined): StoreRange {
   const end = through === undefined ? 'V0' : `${versionKey(through.revision, through.sub)}\x00`;
   return { start: 'V/', end, limit: 1, reverse: true };
 }
 
-/** The first record that is not of history: whether there is any. */
+/** Finds the first record outside history, to test whether the store holds any state. */
 export const stateStart: StoreRange = { start: 'L/', end: 'V/', limit: 1, reverse: false };
 
-// The records, big endian; each ends with the check of what stands before it (record-check.ts).
+// Record encodings. All are big endian and end with a checksum (record-check.ts).
 
 /**
  * u64 modRevision, u32 sub, u64 createRevision, u64 version, u64 leaseId, u32 valueBytes, 2 × u32 hash, u64
@@ -276,12 +279,12 @@ export function encodeLive(head: Head): Uint8Array {
   return sealRecord(bytes);
 }
 
-/** What `writeHead` writes. */
+/** The number of bytes that `writeHead` writes. */
 export function headBytes({ milestones }: Head): number {
   return liveBytes + milestoneBytes * milestones.length;
 }
 
-/** A record of `L/` without its check. Memory keeps tombstones in the same form: their version is 0. */
+/** Writes an `L/` record without its checksum. In memory, tombstones use the same layout with version 0. */
 export function writeHead(target: Buffer, head: Head, at: number): void {
   writeNumber(target, head.modRevision, at);
   writeWord(target, head.sub, at + 8);
@@ -295,7 +298,7 @@ export function writeHead(target: Buffer, head: Head, at: number): void {
   writeMilestones(target, head.milestones, at + liveBytes);
 }
 
-/** What `writeHead` wrote, and has not left this process since. */
+/** Reads what `writeHead` wrote. It verifies nothing, so the bytes must not have left this process. */
 export function readHead(source: Buffer, at: number): Head {
   const version = numberAt(source, at + 20);
   const historyLength = numberAt(source, at + 48);
@@ -389,7 +392,9 @@ export function readMilestones(
   return milestones;
 }
 
-/** The end of a head, which has `fixedBytes` before its milestones. Throws CORRUPT. */
+/**
+ * Reads the history length and milestones of a head, whose milestones start at `fixedBytes`. Throws CORRUPT.
+ */
 function readHistory(
   bytes: Buffer,
   fixedBytes: number,
@@ -417,7 +422,7 @@ export function encodeRemoval({ begun, done }: RemovalRecord): Uint8Array {
   return sealRecord(bytes);
 }
 
-/** Nothing was removed where there is no record. Throws CORRUPT. */
+/** A missing record means that nothing was removed. Throws CORRUPT. */
 export function decodeRemoval(record: Uint8Array | undefined): RemovalRecord {
   if (record === undefined) return nothingRemoved;
   const bytes = asBuffer(record);
@@ -446,7 +451,10 @@ export function encodeStaging(record: StagingRecord): Uint8Array {
   return sealRecord(bytes);
 }
 
-/** Throws CORRUPT, also when another version of kvorum wrote it: a snapshot can be received anew. */
+/**
+ * Throws CORRUPT, even if another version of kvorum wrote the record, since the snapshot can be received
+ * again.
+ */
 export function decodeStaging(record: Uint8Array): StagingRecord {
   const bytes = asBuffer(record);
   if (bytes.length !== stagingBytes || bytes.readUInt32BE(0) !== storeFormatVersion || !isSealed(bytes)) {
@@ -464,11 +472,11 @@ export function decodeStaging(record: Uint8Array): StagingRecord {
 
 /**
  * u32 format, u64 appliedIndex, u64 term, 2 × u32 state hash, 2 × u32 content hash, u64 revision, u64
- * clusterTimeMs, u64 wallTimeMs, u32 formatLevel, 2 × u32 hash of the tables; then, where there is anything
- * to say of it, u64 compactedRevision, u64 supersededBytes.
+ * clusterTimeMs, u64 wallTimeMs, u32 formatLevel, 2 × u32 table hash; then u64 compactedRevision and u64
+ * supersededBytes, unless both are 0.
  */
 export function encodeApplied(record: AppliedRecord): Uint8Array {
-  // Older members of a cluster that was not raised yet must be able to read it.
+  // Older members must be able to read the record until the cluster's format is upgraded.
   const isPlain = record.compactedRevision === 0 && record.supersededBytes === 0;
   const bytes = Buffer.allocUnsafe(isPlain ? plainAppliedBytes : appliedBytes);
   bytes.writeUInt32BE(isPlain ? plainFormatVersion : storeFormatVersion, 0);
@@ -496,7 +504,7 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   const bytes = asBuffer(record);
   if (bytes.length < 4) throw corrupt(appliedKey, `has only ${bytes.length} bytes`);
   const version = bytes.readUInt32BE(0);
-  // A newer version seals its record as this one does; without the seal the number itself is damaged.
+  // Newer versions use the same checksum. If it does not match, the version number itself is corrupt.
   if (version > storeFormatVersion && isSealed(bytes)) {
     const formats = `store format ${version}; this version of kvorum reads ${storeFormatVersion}`;
     throw new KvorumError('CORRUPT', `the store is of ${formats}: use a newer kvorum`, {
@@ -534,14 +542,14 @@ export function readNumber(source: Buffer, offset: number, storeKey: ByteString)
   return joinWords(high, source.readUInt32BE(offset + 4));
 }
 
-/** The error for a record whose check does not fit: it has the right form, and other bytes. */
+/** The error for a well-formed record whose checksum does not match. */
 export function rotten(storeKey: ByteString): KvorumError {
   return corrupt(storeKey, 'is not as it was written');
 }
 
 /**
- * The `CORRUPT` error for a record, which `details.record` names: the server knows by it that it is the store
- * that is damaged (storage/folder/damage.ts), and adds what to do.
+ * The `CORRUPT` error for a store record. From `details.record` the server knows that the store is corrupt
+ * (storage/folder/damage.ts), and adds recovery advice.
  */
 export function corrupt(storeKey: ByteString, what: string): KvorumError {
   const name = JSON.stringify(storeKey.slice(0, 100));

@@ -1,23 +1,23 @@
-// What the versions of a group have superseded, by place alone: so that compaction need not read history to
-// find out what is superfluous in it. A help of this store only, which it can do without.
+// Encodes the `G/` records, which list the history positions that each flush superseded. Garbage collection
+// reads them instead of scanning history. They are a local optimization, and a store works without them.
 
 import { asBuffer, writeNumber, writeWord, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checkBytes, isSealed, sealRecord } from './record-check.js';
 import { corrupt, readNumber, rotten, supersededPrefix, versionKey, type HistoryPlace } from './schema.js';
 
-/** A version or deletion, and what it superseded; 0, 0 when that was nothing. */
+/** A version or deletion, and the position that it superseded: (0, 0) if none. */
 export interface Superseding extends HistoryPlace {
   readonly deleted: boolean;
   readonly previousRevision: Revision;
   readonly previousSub: number;
 }
 
-/** Of all revisions from `first` through that of the last one. */
+/** Covers the revisions `first` through `last`. */
 export interface SupersededRecord {
   readonly first: Revision;
   readonly last: Revision;
-  /** Those that have superseded something, or are deletions; in their order. */
+  /** The deletions and the versions that superseded another, in history order. */
   readonly versions: readonly Superseding[];
 }
 
@@ -25,7 +25,7 @@ const headerBytes = 16;
 /** u64 revision, u32 sub, u8 whether it is a deletion, u64 previousRevision, u32 previousSub. */
 const versionBytes = 25;
 
-/** `last`: the last revision that the record is about. */
+/** `last` is the last revision that the record covers. */
 export function supersededKey(last: Revision): ByteString {
   return supersededPrefix + versionKey(last, 0).slice(supersededPrefix.length);
 }
@@ -67,16 +67,16 @@ export function decodeSuperseded(storeKey: ByteString, record: Uint8Array): Supe
   return { first: readNumber(bytes, 0, storeKey), last: readNumber(bytes, 8, storeKey), versions };
 }
 
-/** Versions in one record, or those of one larger revision. */
+/** Versions per record. A revision is never split, so a record may hold more. */
 const recordVersions = 4_096;
 
-/** Gathers versions in their order into records. */
+/** Groups versions, given in history order, into records. */
 export class SupersededWriter {
   private first: Revision | undefined;
   private last: Revision = 0;
   private versions: Superseding[] = [];
 
-  /** A record that is full, and ends before this version. */
+  /** Adds a version. If the current record was full, returns it; it ends before this version. */
   add(version: Superseding): SupersededRecord | undefined {
     const { revision, deleted, previousRevision } = version;
     const isFull = this.versions.length >= recordVersions && revision > this.last;
@@ -87,7 +87,7 @@ export class SupersededWriter {
     return full;
   }
 
-  /** What is left; `undefined`: nothing was added. */
+  /** Returns the last record, or `undefined` if nothing was added. */
   end(): SupersededRecord | undefined {
     const { first, last, versions } = this;
     if (first === undefined) return undefined;

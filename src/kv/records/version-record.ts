@@ -1,6 +1,5 @@
-// The records of `V/`: each version of a key and each deletion of one, with the way to the one before it. A
-// version is compared with its check whenever it is read; what was not written as it is never comes out of
-// here.
+// Encodes the `V/` records: each version or deletion of a key, with a link to its predecessor. Every read
+// from the store verifies the checksum, so a corrupt version is never returned.
 
 import {
   asBuffer,
@@ -31,13 +30,13 @@ import {
 import type { Superseding } from './superseded.js';
 import { hashDeletion, hashHex, hashRecord } from '../state-hash.js';
 
-// A record, big endian, all zero from 13 to 36 in a deletion, which has no value either:
+// Record layout (offset, length, field), big endian. A deletion has zeros in bytes 13 to 36 and no value.
 //    0  1  kind               21  8  version
 //    1  8  previousRevision   29  8  leaseId
 //    9  4  previousSub        37  2  length of the key, bytes
 //   13  8  createRevision     39  4  previousValueBytes
 //                             43  8  historyLength
-//                             51  4  check              55  key, skips, then value to the end
+//                             51  4  checksum           55  key, skips, then value to the end
 const kindPut = 1;
 const kindDelete = 2;
 /** Length of a record without key, skips and value. */
@@ -56,7 +55,7 @@ export function versionRecordBytes({ key, skips, value }: Version): number {
   return versionHeaderBytes + key.length + milestoneBytes * skips.length + value.length;
 }
 
-/** As `encodeVersion`, into room that is there. */
+/** Like `encodeVersion`, into an existing buffer. */
 export function writeVersion(target: Buffer, version: Version, at: number): void {
   const { key, value, skips } = version;
   target[at] = version.deleted ? kindDelete : kindPut;
@@ -74,7 +73,10 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
   if (value.length > 0) target.set(value, skipsAt + milestoneBytes * skips.length);
 }
 
-/** What `writeVersion` wrote of `head`, and has not left this process since. The value is a copy. */
+/**
+ * Reads what `writeVersion` wrote for `head`, and copies the value. It verifies nothing, so the bytes must
+ * not have left this process.
+ */
 export function readVersion(source: Buffer, at: number, head: Head): Version {
   const { historyLength, valueBytes } = head;
   const skipsAt = at + versionHeaderBytes + source.readUInt16BE(at + 37);
@@ -101,16 +103,16 @@ export function readVersion(source: Buffer, at: number, head: Head): Version {
   };
 }
 
-/** Of a record that was just made. */
+/** Reads the predecessor link of a record that was just encoded, without verifying it. */
 export function supersedingOf(record: Uint8Array, revision: Revision, sub: number): Superseding {
   const deleted = record[0] === kindDelete;
   return { revision, sub, deleted, previousRevision: numberAt(record, 1), previousSub: wordAt(record, 9) };
 }
 
 /**
- * The version that was written at `revision`, `sub`; its value is a view into the record. Throws CORRUPT when
- * there is no such record, it is malformed, not as it was written, or of another key than `soughtKey`
- * (`undefined`: of whichever it is).
+ * Decodes the version at (`revision`, `sub`). Its value is a view into the record. Throws CORRUPT if the
+ * record is missing or malformed, fails its checksum, or belongs to a key other than `soughtKey` (`undefined`
+ * accepts any key).
  */
 export function decodeVersion(
   record: Uint8Array | undefined,
@@ -133,7 +135,7 @@ export function decodeVersion(
   }
   const deleted = kind === kindDelete;
   const value = bytes.length === valueOffset ? noBytes : bytes.subarray(valueOffset);
-  // Numbers of 2^53 or more, which are never written, are found by the check as all else is.
+  // Numbers of 2^53 or more are never written, so the checksum catches them too.
   const previousRevision = numberAt(bytes, 1);
   const previousSub = wordAt(bytes, 9);
   const previousValueBytes = wordAt(bytes, 39);
@@ -147,7 +149,7 @@ export function decodeVersion(
   const hash = deleted
     ? hashDeletion(key, revision)
     : hashRecord(key, value, createRevision, revision, version, leaseId);
-  // Field by field: spreading takes ten times as long, and this is made for every record that is read.
+  // Field by field, because spreading is ten times slower and this runs for every record read.
   const found: Version = {
     deleted,
     modRevision: revision,
@@ -176,11 +178,11 @@ export function decodeVersion(
 }
 
 /**
- * The current version of a key. Its bytes were compared with their check when they were read; now they are
- * with the hash in the key's own record: a store may have lost the newest of one of them. Throws CORRUPT.
+ * Verifies a key's current version against the hash in its head. The version's own checksum was verified on
+ * read, but the store may have lost the latest write of either record. Throws CORRUPT.
  */
 export function verified(head: Head, version: Version): Version {
-  // In memory the two are one.
+  // In memory, head and version are the same object.
   if (head === version) return version;
   const { key, modRevision, hashHigh, hashLow } = version;
   if (hashHigh === head.hashHigh && hashLow === head.hashLow) return version;
@@ -189,7 +191,7 @@ export function verified(head: Head, version: Version): Version {
   throw corrupt(versionKey(modRevision, version.sub), `has hash ${hashHex(hashHigh, hashLow)}, but ${fact}`);
 }
 
-/** `version` once it is the newest state of its key, which had these milestones before. */
+/** Returns `version` as the new head of a key that had these milestones. */
 export function newestOf(version: Version, milestones: readonly Milestone[]): Version {
   const { historyLength, modRevision, sub, valueBytes } = version;
   const after = milestonesAfter(historyLength, milestones, modRevision, sub, valueBytes);
@@ -197,8 +199,8 @@ export function newestOf(version: Version, milestones: readonly Milestone[]): Ve
 }
 
 /**
- * The version of a key at `revision` is looked for here first, when its newest state is newer. A milestone of
- * length 0 may be a tombstone.
+ * The first position to read when looking for a key's version at `revision`, given a newer head. A link with
+ * value length 0 may be a tombstone.
  */
 export function firstBack(head: Head, revision: Revision): Milestone {
   const { modRevision, sub, valueBytes } = head;
@@ -206,8 +208,8 @@ export function firstBack(head: Head, revision: Revision): Milestone {
 }
 
 /**
- * Where to look for it after `version`, which is newer. Revision 0: the key did not exist then. The deletion
- * that a creation came after is not looked for: compaction may have removed it.
+ * The next position to read after `version`, which is newer than `revision`. Revision 0 means that the key
+ * did not exist then. The tombstone before a creation is not read, because compaction may have removed it.
  */
 export function nextBack(version: Version, revision: Revision): Milestone {
   const { previousRevision, previousSub, previousValueBytes } = version;
@@ -220,7 +222,7 @@ export function nextBack(version: Version, revision: Revision): Milestone {
 
 const nowhere: Milestone = { revision: 0, sub: 0, valueBytes: 0 };
 
-/** What a reader gets of a version. */
+/** The client-visible fields of a version. */
 export function toRecord(version: Version): KeyRecord {
   return {
     key: version.key,
@@ -232,7 +234,7 @@ export function toRecord(version: Version): KeyRecord {
   };
 }
 
-/** What is wrong with a record that is missing, too short or of no known form. */
+/** The error for a version record that is missing, truncated or of an unknown kind. */
 function malformedVersion(record: Uint8Array | undefined, revision: Revision, sub: number): KvorumError {
   const storeKey = versionKey(revision, sub);
   if (record === undefined) return corrupt(storeKey, 'is missing');
@@ -242,7 +244,7 @@ function malformedVersion(record: Uint8Array | undefined, revision: Revision, su
   return corrupt(storeKey, isKnown ? 'ends within its key' : `is of the unknown kind ${kind}`);
 }
 
-/** The key of the user that a record of `V/` is of. Throws CORRUPT; `storeKey` is for the message. */
+/** The user key of a `V/` record. Throws CORRUPT; `storeKey` is for the message. */
 export function keyOfVersion(record: Uint8Array, storeKey: ByteString): ByteString {
   const bytes = asBuffer(record);
   if (bytes.length < versionHeaderBytes) throw corrupt(storeKey, `has only ${bytes.length} bytes`);

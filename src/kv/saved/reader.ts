@@ -1,6 +1,6 @@
-// Reads one view of a store as what is to be saved of it: all versions of history, or only those that are
-// current, and when they were written. Every record is compared with its check. Must never hold more than one
-// page, nor read what nobody asked for.
+// Reads the contents of a backup from a store view: either all history with its revision timestamps, or only
+// the current versions. It verifies every record's checksum, reads only on demand, and holds at most one
+// page.
 
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -23,7 +23,10 @@ import { CurrentVersions } from '../snapshot/current-versions.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
-/** What of history is decoded in one go takes some two milliseconds; to look up what is current, as long. */
+/**
+ * Looking up which of this many versions are current takes about two milliseconds, like decoding a history
+ * page.
+ */
 const currentPageRecords = 256;
 const momentPageRecords = 1_024;
 
@@ -42,13 +45,16 @@ export class SavedReader {
   private place: HistoryPlace = { revision: 0, sub: 0 };
   private lastMoment: ByteString = '';
 
-  /** `currentOnly`: without history. */
+  /** `currentOnly` omits history. */
   constructor(view: StoreView, currentOnly: boolean) {
     this.view = view;
     this.currentOnly = currentOnly;
   }
 
-  /** First of all. Ends with `CORRUPT` when the store does not say, and with an error of the store. */
+  /**
+   * Must be called first. Fails with `CORRUPT` if the applied record is missing or corrupt, or with a store
+   * error.
+   */
   readState(done: (error: Error | undefined, state: SavedState | undefined) => void): void {
     readViewState(this.view, (error, found) => {
       if (found === undefined) return done(error, undefined);
@@ -58,7 +64,7 @@ export class SavedReader {
     });
   }
 
-  /** The next part, which may be empty; `undefined`: there is no more. Errors as of `readState`. */
+  /** Reads the next part, which may be empty. `undefined` marks the end. Fails like `readState`. */
   next(done: PartRead): void {
     const { part, revision, view } = this;
     assert(revision !== undefined && part !== 'over', 'a view is read before its state, or after its end');
@@ -126,7 +132,7 @@ function stateOf(applied: AppliedRecord, removal: RemovalRecord, currentOnly: bo
   };
 }
 
-/** Field by field: this is made for every record that is saved. */
+/** Copies field by field for speed, since this runs for every record in a backup. */
 function savedOf(found: Version): SavedVersion {
   const { modRevision: revision, sub, key, deleted, value, createRevision, version, leaseId } = found;
   return { revision, sub, key, deleted, value, createRevision, version, leaseId };

@@ -1,24 +1,23 @@
-// What is told of a state before anything of it. Apart from the rest, since it is part of what users of the
-// client library see.
+// The metadata of a backup. It has its own file because the client library exposes this type.
 
 import type { Revision } from '../commands.js';
 
-/** What is told of a state before its versions. */
+/** Describes the state in a backup. It precedes the versions. */
 export interface SavedState {
-  /** The last entry that is in it, and its term. */
+  /** The index and term of the last entry included. */
   readonly index: number;
   readonly term: number;
-  /** Of the last write; 0 before the first one. */
+  /** The revision of the last write; 0 before the first. */
   readonly revision: Revision;
-  /** Of what had been superseded by then, versions may be missing. */
+  /** Versions superseded at or before this revision may be missing. */
   readonly compactedRevision: Revision;
   readonly formatLevel: number;
   readonly clusterTimeMs: number;
-  /** The newest stamp of a leader's clock. */
+  /** The latest wall-clock time that a leader recorded. */
   readonly wallTimeMs: number;
-  /** Of all current records, as members compare it; 16 hexadecimal digits. */
+  /** The hash of all live records, which members also compare, as 16 hexadecimal digits. */
   readonly contentHash: string;
-  /** Of all that was ever superseded, estimated. */
+  /** The estimated size of all versions ever superseded. */
   readonly supersededBytes: number;
   /** A restore keeps the revision numbers. Set only in backups that migrate data of release a046669. */
   readonly keepsRevisions?: boolean;

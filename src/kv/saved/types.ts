@@ -1,23 +1,25 @@
-// What of a state outlives its cluster: what backups hold, and stores are made of at a restore. It says what
-// was written, not how a store keeps that, so that every later store can be made of it.
+// The logical contents of a backup, from which a restore builds a store. They describe what was written, not
+// the store's layout, so any later version can restore them.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { LeaseId, Revision } from '../commands.js';
 import type { HistoryPlace } from '../records/schema.js';
 import type { Moment } from '../tables/moments.js';
 
-/** One version of a key, or its deletion: then it has no value, and what tells of one is 0. */
+/**
+ * One version of a key, or its deletion. A deletion has an empty value and 0 in the fields that describe one.
+ */
 export interface SavedVersion extends HistoryPlace {
   readonly key: ByteString;
   readonly deleted: boolean;
   readonly value: Uint8Array;
   readonly createRevision: Revision;
   readonly version: number;
-  /** The key was to be deleted with this lease, of which nothing else is known; 0: with none. */
+  /** The lease that the key was attached to, or 0. The lease itself is not backed up. */
   readonly leaseId: LeaseId;
 }
 
-/** Ascending: all versions, then all moments. */
+/** Parts are in ascending order: all versions, then all revision timestamps. */
 export type SavedPart =
   | { readonly kind: 'versions'; readonly versions: readonly SavedVersion[] }
   | { readonly kind: 'moments'; readonly moments: readonly Moment[] };

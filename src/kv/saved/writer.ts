@@ -1,9 +1,10 @@
-// Makes the store of a new cluster out of what was saved of another one. Everything is there as it was, but
-// no client can take it for what it knew: all revisions are 2^32 higher, and what was before them counts as
-// compacted; sessions and leases are over, and what was written under a lease is deleted, as it is whenever
-// one ends; cluster time is later than any session could have lived. Must never make a store of a part of
-// what was saved: what is missing in between shows by the numbers of versions, what is missing elsewhere by
-// the hash of all keys. A migration from release a046669 (`keepsRevisions`) keeps the revision numbers.
+// Builds the store of a new cluster from a backup. The data is preserved, but no client can mistake the new
+// cluster for the old one: all revisions rise by at least 2^32 and earlier ones count as compacted, sessions
+// and leases end, leased keys are deleted, and cluster time moves past the expiry of any session. A migration
+// from release a046669 (`keepsRevisions`) keeps the revision numbers.
+//
+// An incomplete backup never produces a store. Version numbers reveal gaps in a key's history, and the
+// content hash reveals any other missing record.
 
 import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
@@ -34,14 +35,14 @@ import { hashTableRecord } from '../tables/table.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
-/** What revisions rise by at least: no cluster has written so much since its last backup. */
+/** The minimum revision increase. No cluster writes this much after its last backup. */
 export const revisionsRaisedByMin = lossMarginMin;
-/** They rise by a multiple of this, which is more than a cluster writes in a second. */
+/** Revisions rise by a multiple of this, which is more than a cluster writes in a second. */
 export const secondRevisions = revisionStep;
-/** Longer than a session lives, and than one may be opened ahead of its time. */
+/** Longer than a session's TTL plus the time by which its creation may be ahead of cluster time. */
 const passedMs = kvLimits.sessionLifeMs + kvLimits.sessionAheadMsMax + 1;
 
-/** The state that the store is of when everything was written. */
+/** The state of the store once the restore is complete. */
 export interface RestoredState {
   /** The log of the new cluster begins after this entry. */
   readonly index: number;
@@ -52,14 +53,14 @@ export interface RestoredState {
 }
 
 interface SavedChange extends KeyChange {
-  /** Of the newest state: as the backup's cluster had it; 0, 0 for a deletion. */
+  /** The hash of the key's latest state in the original cluster; (0, 0) for a deletion. */
   savedHash: readonly [high: number, low: number];
 }
 
 /**
- * `take` all parts in their order, then `endLeases` until it is false, then `end`. After any of these calls
- * the batch may be taken, and must be in the store before the next one. Every call throws `CORRUPT` for what
- * is no whole state.
+ * Call `take` for each part in order, then `endLeases` until it returns false, then `end`. The batch may be
+ * taken after any of these calls, and must then be written before the next call. Every call throws `CORRUPT`
+ * if the backup is incomplete.
  */
 export class SavedWriter {
   private readonly store: Pick<OrderedStore, 'getSync'>;
@@ -71,12 +72,12 @@ export class SavedWriter {
   private readonly raisedBy: number;
   private revision: Revision;
   private lastRevision: Revision = 0;
-  /** Of all current keys: as they are, and as they were. */
+  /** Content hashes of the live keys, with the new and with the original revisions. */
   private readonly content = new ContentHash();
   private readonly savedContent = new ContentHash();
   private readonly tables = new ContentHash();
   private supersededBytes: number;
-  /** What is deleted in the end. */
+  /** The keys of each lease, which are deleted at the end. */
   private readonly leased = new Map<LeaseId, Set<ByteString>>();
   private isWhole = false;
   private hasTombstones = false;
@@ -85,8 +86,8 @@ export class SavedWriter {
   private bytes = 0;
 
   /**
-   * `store`: empty. `wallTimeMs`: now, by the clock of whoever restores. Throws `FORMAT` for a state of a
-   * level above the software's.
+   * `store` must be empty. `wallTimeMs` is the current time on the restoring node. Throws `FORMAT` if the
+   * backup's format level is unsupported.
    */
   constructor(
     store: Pick<OrderedStore, 'getSync'>,
@@ -112,7 +113,7 @@ export class SavedWriter {
     }
   }
 
-  /** Of the batch, estimated. */
+  /** The estimated size of the pending batch. */
   get batchBytes(): number {
     return this.bytes;
   }
@@ -139,7 +140,7 @@ export class SavedWriter {
     }
   }
 
-  /** Deletes keys that were written under leases, those of each at one revision. False: there are no more. */
+  /** Deletes leased keys, using one revision per lease. Returns false when none remain. */
   endLeases(): boolean {
     if (!this.isWhole) this.endVersions();
     for (const id of [...this.leased.keys()].sort((a, b) => a - b)) {
@@ -151,7 +152,7 @@ export class SavedWriter {
     return this.leased.size > 0;
   }
 
-  /** With the rest of the batch the store is one that a node can start with. */
+  /** Finishes the restore. Once the last batch is written, a node can start on the store. */
   end(): RestoredState {
     const { index, term } = this.saved;
     const { revision, formatLevel, clusterTimeMs, wallTimeMs, compactedRevision } = this;
@@ -173,7 +174,7 @@ export class SavedWriter {
       compactedRevision,
       supersededBytes,
     });
-    // Of what was compacted a part may still be there: the node removes it as it does after every compaction.
+    // Some compacted history may still be present. The node's normal garbage collection removes it.
     const removal = encodeRemoval({ begun: compactedRevision, done: 0 });
     this.operations.push({ type: 'put', key: removalKey, value: removal });
     this.operations.push({ type: 'put', key: appliedKey, value: applied });
@@ -192,7 +193,7 @@ export class SavedWriter {
   }: SavedVersion): void {
     this.lastRevision = revision;
     const hash = deleted ? none : hashRecord(key, value, createRevision, revision, version, leaseId);
-    // Field by field: spreading takes ten times as long, and this is made for every version.
+    // Field by field, because spreading is ten times slower and this runs for every version.
     const raised: SavedVersion = {
       revision: revision + this.raisedBy,
       sub,
@@ -206,7 +207,7 @@ export class SavedWriter {
     this.write(raised, hash);
   }
 
-  /** Makes the version the newest one of its key. `savedHash`: as its cluster had it. */
+  /** Makes the version the head of its key. `savedHash` is its hash in the original cluster. */
   private write(saved: SavedVersion, savedHash: SavedChange['savedHash'] = none): void {
     const { key, deleted, value, revision, sub, createRevision, version, leaseId } = saved;
     const known = this.changes.get(key);
@@ -249,17 +250,17 @@ export class SavedWriter {
     this.changes.set(key, { before, head: newestOf(next, milestones), savedHash });
   }
 
-  /** Whether the version comes right after what there is of its key. */
+  /** Whether the version directly follows the key's current head. */
   private follows({ deleted, revision, createRevision, version }: SavedVersion, replaced?: Head): boolean {
     const isLive = replaced?.deleted === false;
     if (deleted) return isLive;
-    // What compaction has removed need not be there: then all that counts is what is newest in the end.
+    // Compacted history may have gaps. There, only the final state of the key matters.
     if (revision <= this.compactedRevision) return true;
     if (!isLive) return version === 1 && createRevision === revision;
     return version === replaced.version + 1 && createRevision === replaced.createRevision;
   }
 
-  /** The state of a key is not the newest one any more. */
+  /** Removes a superseded head from the content hashes and from its lease. */
   private replace(key: ByteString, head: Head, knownHash: SavedChange['savedHash'] | undefined): void {
     this.content.subtract(head.hashHigh, head.hashLow);
     if (!this.isWhole) this.savedContent.subtract(...(knownHash ?? this.savedHashOf(key, head)));
@@ -288,7 +289,7 @@ export class SavedWriter {
 
   /** The state of a key before the batch. */
   private storedHead({ key, deleted, version }: SavedVersion): Head | undefined {
-    // A key that is created has at most a deletion.
+    // A key that is being created can only have a tombstone.
     if (deleted || version > 1) {
       const live = this.store.getSync(liveKey(key));
       if (live !== undefined) return decodeLive(live, liveKey(key));
@@ -306,7 +307,7 @@ export class SavedWriter {
     this.bytes += key.length + value.length;
   }
 
-  /** All has been taken. */
+  /** Verifies the backup's revision and content hash after its last part. */
   private endVersions(): void {
     const { saved, savedContent, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
     const found = hashHex(savedContent.high, savedContent.low);
@@ -317,7 +318,7 @@ export class SavedWriter {
       throw notWhole(isThere ? facts : `it ends with revision ${lastRevision}, not with ${saved.revision}`);
     }
     this.isWhole = true;
-    // What is written from here on was written now.
+    // The revisions that delete leased keys get the time of the restore.
     if (this.leased.size > 0) this.addMoment({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
   }
 }

@@ -1,5 +1,5 @@
-// Reads one view of a store as chunks of a snapshot: history after a place, then the tables. Must never
-// hold more than one page beyond the chunk that it fills, and must not read what nobody asked for.
+// Reads a store view as snapshot chunks: history after a position, then the tables. It reads only on demand
+// and holds at most one page beyond the chunk being filled.
 
 import { assert, defined } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -24,12 +24,12 @@ import type { StoreRange, StoreRecord, StoreView } from '../store.js';
 import { orderedKinds, type TableKinds } from '../tables/index.js';
 import type { TableKind } from '../tables/table.js';
 
-/** What a view is the state of. */
+/** The metadata of a store view. */
 export interface ViewState {
   readonly applied: AppliedRecord;
-  /** The same as it is there, to be sent. */
+  /** The encoded applied record, as it is sent. */
   readonly record: StoreRecord;
-  /** What is gone of its history. */
+  /** The garbage collection progress of the view's history. */
   readonly removal: RemovalRecord;
 }
 
@@ -39,7 +39,7 @@ export interface ChunkLimits {
   readonly recordsMax: number;
 }
 
-/** Bytes of a page: what is done with it in one go takes half a millisecond. */
+/** Processing a page of this size takes about half a millisecond. */
 const pageBytesMax = 65_536;
 
 export class SnapshotReader {
@@ -49,11 +49,11 @@ export class SnapshotReader {
   private waiting: StoreRecord[] = [];
   private waitingBytes = 0;
   private place: HistoryPlace = { revision: 0, sub: 0 };
-  /** What the view is the state of; what is above it in history is not part of it. */
+  /** The view's revision. Later history is not part of the snapshot. */
   private revision: Revision | undefined;
   private part: 'history' | 'tables' = 'history';
   private readonly kinds: readonly TableKind[];
-  /** Of the table that is read, and the last key that was read of it. */
+  /** The index of the table being read, and the last key read from it. */
   private tablePosition = 0;
   private lastKey: ByteString = '';
   private atEnd = false;
@@ -70,7 +70,7 @@ export class SnapshotReader {
     return this.waitingBytes;
   }
 
-  /** What the view is the state of. Ends with `CORRUPT` when there is no such record or it is damaged. */
+  /** Reads the view's metadata. Fails with `CORRUPT` if the applied record is missing or corrupt. */
   readApplied(done: (error: Error | undefined, found: ViewState | undefined) => void): void {
     readViewState(this.view, (error, found) => {
       this.revision = found?.applied.revision;
@@ -78,19 +78,19 @@ export class SnapshotReader {
     });
   }
 
-  /** History after `place` comes next. After `readApplied`, and before the first `fill`. */
+  /** Starts reading history after `place`. Call after `readApplied` and before the first `fill`. */
   beginHistory(place: HistoryPlace): void {
     this.place = place;
   }
 
-  /** The tables come next. History has ended. */
+  /** Starts reading the tables. History must have ended. */
   beginTables(): void {
     assert(this.part === 'history' && this.take() === 'end', 'tables are read before the end of history');
     this.part = 'tables';
     this.atEnd = false;
   }
 
-  /** The next chunk of the part; `fill`: more must be read first; `end`: there is no more. */
+  /** Returns the next chunk of the current part, `'fill'` if more must be read first, or `'end'`. */
   take(): readonly StoreRecord[] | 'fill' | 'end' {
     const { bytesMax, recordsMax } = this.limits;
     const isFull = this.waitingBytes >= bytesMax || this.waiting.length >= recordsMax;
@@ -109,8 +109,8 @@ export class SnapshotReader {
   }
 
   /**
-   * Reads one page. After `take` said so, and not while another one is read. Ends with `CORRUPT` when a
-   * record is not as it was written: the receiver would refuse it, and nobody else would ever notice.
+   * Reads one page. Call only after `take` returned `'fill'`, and never concurrently. Fails with `CORRUPT` on
+   * a bad checksum: otherwise the receiver would reject the record and this node would never notice.
    */
   fill(done: Done): void {
     assert(!this.fetching, 'two pages of a snapshot are read at once');
@@ -132,7 +132,7 @@ export class SnapshotReader {
     this.view.close();
   }
 
-  /** No more than the next chunk still lacks. Only after `take` said `fill`: it lacks something. */
+  /** The range that completes the next chunk. Valid only after `take` returned `'fill'`. */
   private nextRange(): StoreRange {
     const limit = this.limits.recordsMax - this.waiting.length;
     const bytesMax = Math.min(this.limits.bytesMax - this.waitingBytes, pageBytesMax);
@@ -147,7 +147,7 @@ export class SnapshotReader {
     return defined(this.kinds[this.tablePosition], 'the table that a snapshot reads');
   }
 
-  /** What of the part comes after a page. */
+  /** Advances the read position past a page. */
   private goOn(records: readonly StoreRecord[]): void {
     const last = records.at(-1);
     if (this.part === 'history') {
@@ -162,7 +162,7 @@ export class SnapshotReader {
     }
   }
 
-  /** Throws CORRUPT for the first record that is not as it was written, or not of its folder. */
+  /** Throws CORRUPT for the first record that fails its checksum or is of the wrong kind. */
   private checkAll(records: readonly StoreRecord[]): void {
     const kind = this.part === 'history' ? recordKinds.version : this.kind().record;
     for (const { key, value } of records) {

@@ -1,7 +1,8 @@
-// Finds out what a staging store holds and makes it ready to go on: history through some place with its
-// content hash, no records of tables, and no applied record, whoever left it and wherever a crash cut it
-// short. Must never trust a place in history that the store's own last record does not bear out, nor let
-// history go on from which other records were removed than from that before it.
+// Prepares a staging store to resume receiving a snapshot. Wherever a crash interrupted it, the store is left
+// with history through some position and its content hash, but no table records and no applied record.
+//
+// The recorded position is trusted only if the store's last history record confirms it. A transfer is not
+// resumed if the new sender has garbage-collected different records than the previous one.
 
 import type { Done } from '../../base/env.js';
 import type { Software } from '../format-level.js';
@@ -32,22 +33,22 @@ import type { TableKind } from '../tables/table.js';
 
 const nothing: HistoryPlace = { revision: 0, sub: 0 };
 
-/** Records removed at a time. The largest of a session has 61 KB, and reading brings the values along. */
+/** Records deleted per batch. A session record can be 61 KB, and range reads include the values. */
 const pageRecords = 64;
 
-/** What a store is made ready for. */
+/** Describes the snapshot that the store will receive. */
 export interface StagingPlan {
-  /** What was removed from the history that comes. */
+  /** The garbage collection progress of the incoming history. */
   readonly removal: RemovalRecord;
   readonly software: Software;
   readonly kinds: TableKinds;
 }
 
 /**
- * Prepares a store for a snapshot: `done` gets the writer that continues it; or neither that nor an error
- * when it cannot be continued, because compaction has removed other records from what is there: then it is to
- * be received from its beginning, into an empty store. Nobody else uses the store. Ends with `CORRUPT` when
- * what is there contradicts itself, or with an error of the store.
+ * Prepares a store for a snapshot, and passes `done` the writer that resumes it. `done` gets neither a writer
+ * nor an error if the received and incoming history were garbage-collected differently; the snapshot must
+ * then restart in an empty store. The caller must have exclusive use of the store. Fails with `CORRUPT` if
+ * the store is inconsistent, or with a store error.
  */
 export function prepareStaging(
   store: OrderedStore,
@@ -61,7 +62,7 @@ export function prepareStaging(
       told = toldBy(staging, applied, removal);
     });
     if (failure !== undefined) return done(failure, undefined);
-    // What a crash has left of a batch comes after that.
+    // Ignore later records, which an interrupted batch left behind.
     store.fetchRange(historyEnd(told), (rangeError, records) => {
       if (rangeError !== undefined) return done(rangeError, undefined);
       let found: StagingRecord | undefined;
@@ -76,8 +77,8 @@ export function prepareStaging(
 }
 
 /**
- * What is missing in both is the same, or all of it is before the place: then nothing that comes speaks of a
- * record that should be there.
+ * A transfer can resume if both histories lack the same records, or all removed records precede the resume
+ * position. Then no incoming record refers to one that is unexpectedly missing.
  */
 function goesOn({ revision, removal }: StagingRecord, { begun, done }: RemovalRecord): boolean {
   const isSame = removal.begun === begun && removal.done === done && begun === done;
@@ -90,7 +91,7 @@ function begin(
   { software, kinds }: StagingPlan,
   done: (error: Error | undefined, writer: SnapshotWriter | undefined) => void,
 ): void {
-  // In this order, so that a crash in between leaves no applied record over a part of the tables.
+  // Delete the applied record first, so that a crash cannot leave it with incomplete tables.
   const operations: StoreOperation[] = [
     { type: 'put', key: stagingKey, value: encodeStaging(staging) },
     { type: 'delete', key: appliedKey },
@@ -111,7 +112,10 @@ function begin(
   });
 }
 
-/** Through where the store says that it holds history. `isWhole`: through the end of that revision. */
+/**
+ * The position through which the store claims to hold history. `isWhole` means through the end of that
+ * revision.
+ */
 interface Told extends StagingRecord {
   readonly isWhole: boolean;
 }
@@ -123,7 +127,7 @@ function toldBy(
 ): Told | undefined {
   if (staging !== undefined) return { ...decodeStaging(staging), isWhole: false };
   if (applied === undefined) return undefined;
-  // It was received in full, and the node ended before it was installed.
+  // The snapshot was received in full, but the node stopped before installing it.
   const { revision, contentHigh, contentLow, compactedRevision } = decodeApplied(applied);
   const content = { contentHigh, contentLow };
   return {
@@ -137,8 +141,8 @@ function toldBy(
 }
 
 /**
- * `last`: the last record of history there. Throws CORRUPT when it is not the one that is told of. `removal`:
- * of the history that comes, and so of an empty store.
+ * Checks the recorded position against `last`, the last history record, and throws CORRUPT if they disagree.
+ * An empty store adopts `removal` from the incoming history.
  */
 function borneOut(
   told: Told | undefined,
@@ -151,14 +155,17 @@ function borneOut(
   const { isWhole, ...staging } = told === undefined || told.revision === 0 ? empty : told;
   const { revision, sub } = staging;
   if (revision === place.revision && (isWhole || sub === place.sub)) return { ...staging, sub: place.sub };
-  // The last records were removed where they came from.
+  // The sender had garbage-collected the last records.
   const isRemoved = sub === subMax && place.revision < revision && revision <= staging.removal.begun;
   if (isRemoved) return staging;
   const there = `${place.revision}.${place.sub}`;
   throw corrupt(stagingKey, `speaks of ${revision}.${sub}, but history ends at ${there}`);
 }
 
-/** What a crash has left of a batch would stay where the next sender has removed it. */
+/**
+ * Deletes the leftovers of an interrupted batch. They would otherwise remain if the next sender has collected
+ * them.
+ */
 function removeBehind(store: OrderedStore, place: HistoryPlace, done: Done): void {
   store.fetchRange(historyPage(place, Number.MAX_SAFE_INTEGER - 1), (error, records) => {
     if (error !== undefined || records.length === 0) return done(error);
@@ -170,7 +177,7 @@ function removeBehind(store: OrderedStore, place: HistoryPlace, done: Done): voi
   });
 }
 
-/** Tables of another view must not mix with those to come. */
+/** Deletes all table records, so that tables from different views never mix. */
 function removeTables(store: OrderedStore, left: TableKind[], done: Done): void {
   const [kind] = left;
   if (kind === undefined) return done(undefined);

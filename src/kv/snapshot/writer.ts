@@ -1,10 +1,10 @@
-// What makes a store out of a snapshot. A snapshot is the history (`V/`) of a store in ascending order, then
-// the records of its tables, then its applied record. `L/` and `T/` are not sent: they follow from history,
-// and come out here as the groups of a state machine would have left them. Must never take a record that does
-// not continue what is there: revisions follow on each other without a gap, and each version names the one
-// before it, but for what compaction has removed from history, which is known to end at a revision. Must
-// never end a snapshot whose current records do not add up to the content hash of its applied record, and the
-// records of its tables to the hash of those.
+// Builds a store from a snapshot. A snapshot is a store's history (`V/`) in ascending order, then its table
+// records, then its applied record. `L/` and `T/` are not sent: they are derived from history, exactly as the
+// state machine would have written them.
+//
+// Each record must continue the history so far: revisions are consecutive and each version links to its
+// predecessor, except in the garbage-collected part, which ends at a known revision. The snapshot is accepted
+// only if the live records and the tables match the hashes in its applied record.
 
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
@@ -45,23 +45,23 @@ export interface SnapshotEnd {
   readonly operations: readonly StoreOperation[];
 }
 
-/** What the records of one call change; nothing of it counts when one of them does not belong there. */
+/** The pending changes of one call. They are discarded if any of its records is rejected. */
 interface Piece {
   readonly changes: Map<ByteString, KeyChange>;
   readonly content: ContentHash;
   compactedRevision: Revision;
 }
 
-/** A key that a batch changes: its newest state, and what the store holds of it before the batch. */
+/** A key that a batch changes: its stored state before the batch, and its new head. */
 export interface KeyChange {
   readonly before: Head | undefined;
   head: Head;
 }
 
 /**
- * Turns the records of a snapshot into batches for a staging store, which before each call holds all that was
- * returned before. A call that throws has changed nothing: `PROTOCOL` when the records do not belong here,
- * `CORRUPT` when the staging store, or the store that they come from, is damaged.
+ * Converts snapshot records into batches for a staging store. Each batch must be written before the next
+ * call. A call that throws has changed nothing. It throws `PROTOCOL` for unexpected records, and `CORRUPT` if
+ * the staging store or the sender's store is corrupt.
  */
 export class SnapshotWriter {
   private readonly store: Pick<OrderedStore, 'getSync'>;
@@ -71,15 +71,15 @@ export class SnapshotWriter {
   private readonly tables = new ContentHash();
   private through: HistoryPlace;
   private readonly removal: StagingRecord['removal'];
-  /** What was taken was written when history was compacted through here, or further. */
+  /** A lower bound of the compacted revision at the time the received records were written. */
   private compactedRevision: Revision;
-  /** The staging store has deleted keys. */
+  /** Whether the staging store has any tombstones. */
   private hasTombstones: boolean;
-  /** Key of the last record of a table; `undefined` while history comes. */
+  /** The key of the last table record; `undefined` while history is being received. */
   private lastOfTables: ByteString | undefined;
   private ended = false;
 
-  /** `staging`: of the store, which holds no records of tables. */
+  /** `staging` describes the store, which must hold no table records. */
   constructor(
     store: Pick<OrderedStore, 'getSync'>,
     staging: StagingRecord,
@@ -97,12 +97,12 @@ export class SnapshotWriter {
     this.content.set(staging.contentHigh, staging.contentLow);
   }
 
-  /** The last record of history that was taken. */
+  /** The position of the last history record received. */
   get place(): HistoryPlace {
     return this.through;
   }
 
-  /** Records of `V/`, ascending, the first one right after `place`. */
+  /** Accepts `V/` records in ascending order, starting directly after `place`. */
   takeHistory(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'history comes after the end of the snapshot');
     if (this.lastOfTables !== undefined) throw refused(records[0]?.key ?? '', 'comes after tables');
@@ -128,7 +128,7 @@ export class SnapshotWriter {
     return operations;
   }
 
-  /** Records of tables, ascending, all of one view. */
+  /** Accepts table records in ascending order. All must come from the same view. */
   takeTables(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'tables come after the end of the snapshot');
     const operations: StoreOperation[] = [];
@@ -149,9 +149,9 @@ export class SnapshotWriter {
   }
 
   /**
-   * The applied record of the view that sent the last of history and all tables. Throws `CORRUPT`, with
-   * `details.expected` and `details.found`, when what was taken is not the state that it names; `FORMAT` when
-   * that is of a level above the software's.
+   * Accepts the applied record of the view that sent the tables and the end of history. Throws `CORRUPT`,
+   * with `details.expected` and `details.found`, if the received records do not match it, and `FORMAT` if its
+   * format level is unsupported.
    */
   takeEnd(records: readonly StoreRecord[]): SnapshotEnd {
     const [record] = records;
@@ -179,7 +179,7 @@ export class SnapshotWriter {
     }
     const compacted = Math.max(this.compactedRevision, this.removal.begun);
     if (applied.compactedRevision < compacted) {
-      // The sender has not applied yet what others, who sent the history before, had.
+      // This sender lags behind an earlier sender of the history.
       const fact = `is of a state compacted through ${applied.compactedRevision}`;
       throw refused(appliedKey, `${fact}, and what has arrived through ${compacted}`);
     }
@@ -205,12 +205,12 @@ export class SnapshotWriter {
     };
   }
 
-  /** All history after the last record that was taken may have been removed where it came from. */
+  /** Whether the sender may have garbage-collected all remaining history through `revision`. */
   private isRemovedThrough(revision: Revision): boolean {
     return revision > this.through.revision && revision <= this.removal.begun;
   }
 
-  /** Makes `version` the newest one of its key, and its hash part of the sum instead of the one replaced. */
+  /** Makes `version` the head of its key and updates the content hash. */
   private change(piece: Piece, version: Version, storeKey: ByteString): void {
     const { changes, content } = piece;
     const { key, deleted, historyLength } = version;
@@ -237,8 +237,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * The milestones of the state that `version` replaced; `undefined` when that is not the newest one of its
-   * key and compaction does not explain it.
+   * The milestones of the head that `version` replaces. Returns `undefined` if the version does not link to
+   * that head and compaction does not explain the difference.
    */
   private milestonesBefore(
     piece: Piece,
@@ -249,13 +249,13 @@ export class SnapshotWriter {
     if (previousRevision === 0) {
       if (historyLength !== 1 || previousSub !== 0 || previousValueBytes !== 0) return undefined;
       if (replaced === undefined) return noMilestones;
-      // Whoever wrote it took the deletion for forgotten.
+      // The tombstone was already compacted when this version was written.
       if (!replaced.deleted) return undefined;
       piece.compactedRevision = Math.max(piece.compactedRevision, replaced.modRevision);
       return noMilestones;
     }
     if (replaced === undefined) {
-      // The one before it was removed: superseded in time, or a deletion.
+      // The predecessor was garbage-collected, as a superseded version or as a tombstone.
       const isCreation = version.createRevision === version.modRevision;
       const { begun } = this.removal;
       const isRemoved = version.modRevision <= begun || (isCreation && previousRevision <= begun);
@@ -269,7 +269,7 @@ export class SnapshotWriter {
     return isNext ? replaced.milestones : undefined;
   }
 
-  /** The same milestones, but for those that compaction has put out of reach, which either may still know. */
+  /** Compares skip links, ignoring any that either side has cleared because of compaction. */
   private isSameWay(found: readonly Milestone[], expected: readonly Milestone[]): boolean {
     return (
       found.length === expected.length &&
@@ -285,7 +285,7 @@ export class SnapshotWriter {
 
   /** The state of a key before the batch. */
   private storedHead({ key, previousRevision }: Version): Head | undefined {
-    // A key without a predecessor is new: there is at most a deletion that was forgotten.
+    // A key without a predecessor is new, so it can only have a compacted tombstone.
     if (previousRevision !== 0) {
       const live = this.store.getSync(liveKey(key));
       if (live !== undefined) return decodeLive(live, liveKey(key));
@@ -296,7 +296,7 @@ export class SnapshotWriter {
   }
 }
 
-/** The version that `value` is, which must be of the record right after `place`. */
+/** Decodes and validates a version, which must directly follow `place`. */
 function versionAfter(
   place: HistoryPlace,
   storeKey: ByteString,
@@ -325,12 +325,12 @@ function isNext(place: HistoryPlace, here: HistoryPlace, removedThrough: Revisio
   }
   if (here.revision <= place.revision) return false;
   if (here.sub === 0 && mayEndGap(here.revision - 1)) return true;
-  // The revisions in between, and the records before this one of its own.
+  // Check the revisions in between, and the earlier records of this revision.
   const isWholeBefore = here.revision === place.revision + 1 || here.revision - 1 <= removedThrough;
   return isWholeBefore && (here.sub === 0 || here.revision <= removedThrough);
 }
 
-/** The records that a key leaves beside history: `L/` or `T/`, never both. */
+/** Appends the operations that store a key's head. A key has `L/` or `T/`, never both. */
 export function pushHead(operations: StoreOperation[], key: ByteString, { before, head }: KeyChange): void {
   if (head.deleted) {
     if (before?.deleted === false) operations.push({ type: 'delete', key: liveKey(key) });
@@ -341,7 +341,10 @@ export function pushHead(operations: StoreOperation[], key: ByteString, { before
   }
 }
 
-/** A record that came over the network is not this store's damage, whatever is wrong with it. */
+/**
+ * Converts `CORRUPT` to `PROTOCOL`, because a bad record from the network does not mean that this store is
+ * corrupt.
+ */
 function wellFormed<T>(storeKey: ByteString, decode: () => T): T {
   try {
     return decode();
@@ -356,7 +359,7 @@ function refused(storeKey: ByteString, what: string): KvorumError {
   return new KvorumError('PROTOCOL', `the record ${nameOf(storeKey)} of a snapshot ${what}`);
 }
 
-/** The key of a record as people can read it. */
+/** Formats a store key for messages. */
 function nameOf(storeKey: ByteString): string {
   const place = placeOf(storeKey);
   return place === undefined ? JSON.stringify(storeKey.slice(0, 100)) : `V/${place.revision}.${place.sub}`;

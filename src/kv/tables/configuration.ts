@@ -1,6 +1,5 @@
-// Who the members are, as of the last entry that said so: opaque bytes of the cluster, kept here because what
-// a store is the state of includes them, and whoever is given the state must be given them too. One record,
-// or none in a cluster whose members have never changed.
+// The table that holds the last applied membership configuration, as opaque bytes. It is part of the state so
+// that snapshots carry it. It has one record, or none if the membership has never changed.
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { Hash64 } from '../../base/hash.js';
@@ -12,13 +11,13 @@ import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 export interface AppliedConfiguration {
-  /** Of the entry that it came with. */
+  /** The index of the configuration entry. */
   readonly index: number;
   /** That entry's payload. */
   readonly payload: Uint8Array;
 }
 
-/** The only key there is. */
+/** The key of the table's only record. */
 const storeKey: ByteString = `${configurationPrefix}members`;
 const indexBytes = 8;
 
@@ -26,7 +25,7 @@ export class ConfigurationTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   readonly nextDeadlineMs = undefined;
   private newest: AppliedConfiguration | undefined;
-  /** As `takeOperations` last left it. */
+  /** The configuration as of the last `takeOperations`. */
   private stored: AppliedConfiguration | undefined;
 
   get size(): number {
@@ -53,7 +52,7 @@ export class ConfigurationTable implements ReplicatedTable {
   }
 
   expire(): void {
-    // Only the next one takes its place.
+    // A configuration never expires; it is only replaced.
   }
 
   takeOperations(operations: StoreOperation[]): void {
@@ -81,7 +80,7 @@ function decodeConfiguration(key: ByteString, record: Uint8Array): AppliedConfig
   if (key !== storeKey) throw corrupt(key, 'is not where the members are');
   if (bytes.length <= indexBytes + checkBytes) throw corrupt(key, `has only ${bytes.length} bytes`);
   if (!isSealed(bytes)) throw rotten(key);
-  // A copy: the store may give its buffer to somebody else.
+  // Copy the payload, because the store may reuse its buffer.
   const payload = new Uint8Array(bytes.subarray(indexBytes, bytes.length - checkBytes));
   return { index: readNumber(bytes, 0, key), payload };
 }

@@ -1,7 +1,6 @@
-// The deadlines of leases that were kept, many in one record. Leases are kept again and again, and with a
-// record for each, 50,000 of 5 s took a tenth of a processor on every node for writing them. Which page has
-// a lease must follow from the entries alone, like all that a table stores. Bounded by `pageCount` and
-// `pageLeasesMax`.
+// Stores the deadlines of renewed leases in shared pages. With one record per lease, writing the renewals of
+// 50,000 leases with a 5 s TTL took a tenth of a CPU on every node. Like all table state, a lease's page
+// depends only on the entries. Bounded by `pageCount` and `pageLeasesMax`.
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { LeaseId } from '../commands.js';
@@ -16,29 +15,29 @@ export interface Deadline {
   readonly deadlineMs: number;
 }
 
-/** A lease, as far as pages know it. */
+/** The fields of a lease that pages use. */
 export interface PagedLease extends Deadline {
   deadlineMs: number;
-  /** Has its deadline, which goes over that in its own record. */
+  /** The page that holds the lease's deadline. It overrides the deadline in the lease's own record. */
   page: Page | undefined;
 }
 
 export interface Page {
   readonly storeKey: ByteString;
-  /** By ascending ids. */
+  /** Sorted by id. */
   readonly leases: PagedLease[];
-  /** Changed since the last group. */
+  /** Changed since the last flush. */
   isTouched: boolean;
-  /** Hash of its record as the last group left it; `undefined` when it has none. */
+  /** The hash of the page's record as of the last flush; `undefined` if it has none. */
   stored: readonly [high: number, low: number] | undefined;
 }
 
-// Part of the format. Ids are drawn at random, so a full table has some 50 leases in a page; whoever draws
-// ids of one page fills it, and the rest of them have their deadlines in their own records.
+// Part of the format. Ids are random, so a full table has about 50 leases per page. If a client fills a page
+// with chosen ids, further leases keep their deadlines in their own records.
 export const pageCount = 2_048;
 export const pageLeasesMax = 256;
 
-/** No id begins so: pages come behind all leases, and are read after them. */
+/** No lease id starts with this byte, so pages sort and load after all leases. */
 const pagePrefix = `${leasePrefix}\xff`;
 /** u64 id, u64 deadlineMs. */
 const deadlineBytes = 16;
@@ -49,7 +48,7 @@ export class DeadlinePages {
   private touched: Page[] = [];
   private touchedBytes = 0;
 
-  /** `hash`: of the table that they are records of. */
+  /** `hash` is the hash of the lease table, which owns the page records. */
   constructor(hash: ContentHash) {
     this.hash = hash;
   }
@@ -58,7 +57,7 @@ export class DeadlinePages {
     return this.touchedBytes;
   }
 
-  /** The lease has a new deadline. False: its page is full, and does not have it. */
+  /** Records a lease's new deadline. Returns false if its page is full and does not contain it. */
   note(lease: PagedLease): boolean {
     const page = lease.page ?? this.pageOf(lease.id % pageCount);
     if (lease.page === undefined) {
@@ -70,7 +69,7 @@ export class DeadlinePages {
     return true;
   }
 
-  /** The lease has ended. */
+  /** Removes an ended lease from its page. */
   remove(lease: PagedLease): void {
     const { page } = lease;
     if (page === undefined) return;
@@ -96,7 +95,7 @@ export class DeadlinePages {
     this.touchedBytes = 0;
   }
 
-  /** Gives the leases that were read before their deadlines. Throws CORRUPT. */
+  /** Applies a stored page's deadlines to the leases already loaded. Throws CORRUPT. */
   restore(storeKey: ByteString, record: Uint8Array, leases: ReadonlyMap<LeaseId, PagedLease>): void {
     const page = this.pageOf(numberOf(storeKey));
     for (const { id, deadlineMs } of decodePage(storeKey, record)) {
@@ -132,7 +131,7 @@ export class DeadlinePages {
   }
 }
 
-/** Of the keys in the folder of leases. */
+/** Whether a key under the lease prefix belongs to a page. */
 export function isPageKey(storeKey: ByteString): boolean {
   return storeKey.startsWith(pagePrefix);
 }

@@ -1,4 +1,4 @@
-// The registry of replicated tables. Who must do something for every table goes over it and names none.
+// The registry of replicated tables. Code that handles every table iterates over it instead of naming them.
 
 import type { ByteString } from '../../base/bytes.js';
 import { isOfKind } from '../records/record-kind.js';
@@ -21,12 +21,12 @@ export type TableName = keyof typeof tableKinds;
 /** The tables of kvorum; a test may add one of its own. */
 export type TableKinds = typeof tableKinds & Readonly<Record<string, TableKind>>;
 
-/** The kinds by the ascending keys of their records: the order in which their records are read and sent. */
+/** The kinds sorted by key prefix, which is the order in which their records are read and sent. */
 export function orderedKinds(kinds: TableKinds): readonly TableKind[] {
   return Object.values<TableKind>(kinds).sort((a, b) => (a.record.keys < b.record.keys ? -1 : 1));
 }
 
-/** The kind that a record of the store belongs to; `undefined` when it is of no table. */
+/** The table kind of a store key, or `undefined` if it belongs to no table. */
 export function kindOf(kinds: readonly TableKind[], storeKey: ByteString): TableKind | undefined {
   return kinds.find(({ record }) => isOfKind(record, storeKey));
 }
@@ -41,7 +41,7 @@ export class Tables {
   readonly all: readonly ReplicatedTable[];
   readonly kinds: readonly TableKind[];
   private readonly places: ReadonlyMap<TableKind, number>;
-  /** Of each table after the last entry that was applied in full. */
+  /** The size of each table after the last fully applied entry. */
   private readonly visibleSizes: number[];
 
   constructor(kinds: TableKinds) {
@@ -62,12 +62,12 @@ export class Tables {
     this.visibleSizes = this.kinds.map(() => 0);
   }
 
-  /** What readers may know of a table: nothing of an entry that is applied in part. */
+  /** A table's size as readers see it, excluding any partly applied entry. */
   visibleSizeOf(name: TableName): number {
     return this.visibleSizes[this.places.get(tableKinds[name]) ?? -1] ?? 0;
   }
 
-  /** An entry was applied in full, or all was loaded. */
+  /** Publishes the sizes after an entry is fully applied or the tables are loaded. */
   showSizes(): void {
     for (let place = 0; place < this.all.length; place++) {
       this.visibleSizes[place] = (this.all[place] as ReplicatedTable).size;
@@ -89,7 +89,7 @@ export class Tables {
     return bytes;
   }
 
-  /** The sum over the records of all tables, as the last group left them. */
+  /** The sum of the hashes of all table records as of the last flush. */
   hash(): ContentHash {
     const sum = new ContentHash();
     for (const { hash } of this.all) sum.add(hash.high, hash.low);

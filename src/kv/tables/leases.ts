@@ -1,8 +1,9 @@
-// Leases: what is written under one is deleted when it ends. In memory as a whole, with the names of its
-// keys, so that ending it takes no search of the store. Must never end a lease before its time has passed
-// since it was last kept, in cluster time, which is never faster than any clock; and must name every key that
-// a version with its id is the newest of, or that key would live for ever. Only its owner may keep it, end it
-// or write under it.
+// The lease table. Keys attached to a lease are deleted when it ends. All leases and their key names are in
+// memory, so ending one needs no store scan.
+//
+// A lease never expires until its TTL has passed since the last renewal, measured in cluster time, which runs
+// no faster than any clock. A lease must list every key whose latest version has its id, or that key would
+// never be deleted. Only the owner may renew a lease, revoke it or attach keys.
 
 import { defined } from '../../base/assert.js';
 import { asBuffer, pooledBytes, writeNumber, type ByteString } from '../../base/bytes.js';
@@ -27,30 +28,30 @@ export interface Lease {
   readonly id: LeaseId;
   readonly owner: PrincipalName | undefined;
   readonly ttlMs: number;
-  /** Cluster time from which on it may be ended, milliseconds. Never goes back. */
+  /** The cluster time from which the lease may expire. Never decreases. */
   readonly deadlineMs: number;
-  /** Written under it, and not written without it since. */
+  /** The keys currently attached to the lease. */
   readonly keys: ReadonlySet<ByteString>;
-  /** Length of them all. */
+  /** The total length of those keys. */
   readonly keyBytes: number;
 }
 
 interface OwnLease extends Lease, PagedLease {
   deadlineMs: number;
-  /** What its own record says: the deadline from before a page had it. */
+  /** The deadline in the lease's own record, which is stale once a page holds the deadline. */
   recordDeadlineMs: number;
   readonly keys: Set<ByteString>;
   keyBytes: number;
-  /** What the keys of its records begin with. */
+  /** The key of the lease's record, and the prefix of its key records. */
   readonly storeKey: ByteString;
-  /** Changed since the last group. */
+  /** Changed since the last flush. */
   isTouched: boolean;
-  /** Hash of its record as the last group left it; 0, 0 when it has none. */
+  /** The hash of the lease's record as of the last flush; (0, 0) if it has none. */
   storedHigh: number;
   storedLow: number;
 }
 
-/** One record: a lease, a key that ends with it, or a page with the deadlines of leases that were kept. */
+/** A record of the table: a lease, an attached key, or a page of renewed deadlines. */
 export type LeaseRecord =
   | ({ readonly kind: 'lease' } & Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>)
   | { readonly kind: 'key' }
@@ -59,28 +60,27 @@ export type LeaseRecord =
 /** Why a lease cannot be used. */
 export type LeaseRefusal = Extract<KeptCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
 
-// What a lease and each of its keys count for in the bound of the table. Part of the format: replicas must
-// agree.
+// The bytes charged against the table's limit per lease and per key. Part of the format: replicas must agree.
 const leaseBytes = 256;
 const keyOverheadBytes = 96;
 
 const idBytes = 8;
 const storeKeyLength = leasePrefix.length + idBytes;
 const ownerAt = 16;
-/** Length of the record of a lease that is everybody's. */
+/** The length of the record of a lease without an owner. */
 const storedBytes = ownerAt + checkBytes;
 
 export class LeaseTable implements ReplicatedTable {
   readonly hash = new ContentHash();
-  /** They end by a command of their own, which deletes their keys too. */
+  /** Leases expire through their own command, which also deletes their keys. */
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, OwnLease>();
   private readonly pages = new DeadlinePages(this.hash);
   /** Ascending. */
   private readonly ids: LeaseId[] = [];
-  /** Changed since the last group, in the order of their first change. */
+  /** Leases changed since the last flush, in order of first change. */
   private touched: OwnLease[] = [];
-  /** Records of keys that came or went since the last group, and whether it left them there. */
+  /** Key records attached or detached since the last flush, and whether each was stored by then. */
   private readonly touchedKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasThere: boolean }>();
   private touchedBytes = 0;
   /** Sum of the estimates of all leases and keys. */
@@ -100,20 +100,23 @@ export class LeaseTable implements ReplicatedTable {
     return this.leases.get(id);
   }
 
-  /** Ascending, those behind an id. */
+  /** Up to `limit` leases with an id above `id`, ascending. */
   after(id: LeaseId, limit: number): readonly Lease[] {
     const first = this.placeOf(id + 1);
     return this.ids.slice(first, first + limit).map((each) => this.own(each));
   }
 
-  /** The earliest deadline; `undefined`: there is no lease. Looks at all of them when one may be over. */
+  /**
+   * A lower bound of the earliest deadline, or `undefined` without leases. Rescans all leases once `nowMs`
+   * reaches the bound.
+   */
   nextDeadlineAt(nowMs: number): number | undefined {
     if (this.leases.size === 0) return undefined;
     if (this.deadlineBoundMs <= nowMs) this.findDeadlineBound();
     return this.deadlineBoundMs;
   }
 
-  /** A lease of that owner begins: CONFLICT when there is one of that id. */
+  /** Grants a lease. Returns CONFLICT if the id is in use. */
   grant(id: LeaseId, ttlMs: number, nowMs: number, owner: PrincipalName | undefined): KeptCode {
     if (this.leases.has(id)) return 'CONFLICT';
     const isFull = this.leases.size >= kvLimits.leasesMax || this.bytes >= kvLimits.leaseTableBytesMax;
@@ -125,8 +128,8 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   /**
-   * Its time begins anew. False: there is no such lease that is the principal's. `hasPages`: the state is of
-   * a level that has pages of deadlines.
+   * Renews a lease. Returns false if it does not exist or belongs to another principal. `hasPages` is true if
+   * the format level has deadline pages.
    */
   keep(id: LeaseId, nowMs: number, principal: PrincipalName | undefined, hasPages: boolean): boolean {
     const lease = this.leases.get(id);
@@ -140,8 +143,8 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   /**
-   * Why the principal cannot write a key under a lease; `undefined`: he can. `others`: keys that the same
-   * command writes under it.
+   * Why the principal cannot attach the key to the lease, or `undefined` if it can. `others` is the number of
+   * other keys that the same command attaches.
    */
   refusal(
     id: LeaseId,
@@ -160,7 +163,7 @@ export class LeaseTable implements ReplicatedTable {
     return isFull ? 'LEASE_LIMIT' : undefined;
   }
 
-  /** The key was written under the lease, and was not one of its keys. */
+  /** Attaches a key that is not yet on the lease. */
   attach(id: LeaseId, key: ByteString): void {
     const lease = this.own(id);
     lease.keys.add(key);
@@ -168,7 +171,7 @@ export class LeaseTable implements ReplicatedTable {
     this.touchKey(lease, key, false);
   }
 
-  /** The key was deleted, or written without the lease. */
+  /** Detaches a key that was deleted, or overwritten without this lease. */
   detach(id: LeaseId, key: ByteString): void {
     const lease = this.own(id);
     lease.keys.delete(key);
@@ -176,14 +179,14 @@ export class LeaseTable implements ReplicatedTable {
     this.touchKey(lease, key, true);
   }
 
-  /** Those whose time is over, the earliest deadline first. */
+  /** The expired leases, earliest deadline first. */
   due(nowMs: number): readonly Lease[] {
     const due: Lease[] = [];
     for (const lease of this.leases.values()) if (lease.deadlineMs <= nowMs) due.push(lease);
     return due.sort((a, b) => a.deadlineMs - b.deadlineMs || a.id - b.id);
   }
 
-  /** Ends a lease that has no keys any more. */
+  /** Removes a lease whose keys have all been detached. */
   remove(id: LeaseId): void {
     const lease = this.own(id);
     this.leases.delete(id);
@@ -194,7 +197,7 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   expire(): void {
-    // Not here: see `nextDeadlineMs`.
+    // See `nextDeadlineMs`.
   }
 
   takeOperations(operations: StoreOperation[]): void {
@@ -256,7 +259,7 @@ export class LeaseTable implements ReplicatedTable {
     this.deadlineBoundMs = Math.min(this.deadlineBoundMs, lease.deadlineMs);
   }
 
-  /** Where an id is among all, or would be. */
+  /** The index of `id` in `ids`, or its insertion point. */
   private placeOf(id: LeaseId): number {
     let low = 0;
     let high = this.ids.length;
@@ -280,7 +283,9 @@ export class LeaseTable implements ReplicatedTable {
     this.touchedBytes += storeKeyLength + storedBytes + ownerBytes(lease.owner);
   }
 
-  /** `wasThere`: before this change, which is what the last group left if it is the first one since. */
+  /**
+   * `wasThere` is the state before this change. For the first change since a flush, that is the stored state.
+   */
   private touchKey({ id, storeKey: prefix }: OwnLease, key: ByteString, wasThere: boolean): void {
     const storeKey = prefix + key;
     if (this.touchedKeys.has(storeKey)) return;
@@ -338,7 +343,7 @@ function encodeLease(record: LeaseRecord): Uint8Array {
   return record.kind === 'key' ? keyRecord : encodeTimes(record, record.deadlineMs);
 }
 
-/** u64 ttlMs, u64 deadlineMs, the owner if it has one; of a key: nothing, all is in the key of the record. */
+/** u64 ttlMs, u64 deadlineMs, then the owner, if any. The record of an attached key has only a checksum. */
 function encodeTimes({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineMs: number): Uint8Array {
   const bytes = pooledBytes(storedBytes + ownerBytes(owner));
   writeNumber(bytes, ttlMs, 0);

@@ -1,4 +1,4 @@
-// Reads all tables from the store at a start, page by page.
+// Loads all tables from the store at startup, page by page.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
@@ -9,12 +9,12 @@ import type { Tables } from './index.js';
 
 const pageRecords = 256;
 
-/** The tables are empty. `done` gets CORRUPT or an error of the store. */
+/** The tables must be empty. `done` gets CORRUPT or a store error. */
 export function loadTables(store: OrderedStore, tables: Tables, done: Done): void {
   loadFrom(store, tables, 0, '', done);
 }
 
-/** `position`: of the table among all; `after`: the last store key that was read of it. */
+/** `position` is the index of the table, and `after` the last store key read from it. */
 function loadFrom(
   store: OrderedStore,
   tables: Tables,

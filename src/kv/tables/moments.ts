@@ -1,6 +1,6 @@
-// When revisions were written: a moment for about each second in which something was. Leads from a date to a
-// revision, and from an age to what of history is older. Bounded: where there are too many, the older ones
-// are told less exactly, to a five hundredth of their age.
+// The table of revision timestamps, with about one entry per second of write activity. It maps a date to a
+// revision, and a retention age to a compaction point. The table is bounded: when it is full, older entries
+// are thinned out to a resolution of 1/500 of their age.
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
@@ -12,17 +12,17 @@ import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 export interface Moment {
-  /** The newest one then: the next one was written at this time. */
+  /** The revision that was current until this time, when the next one was written. */
   readonly revision: Revision;
   readonly clusterTimeMs: number;
   readonly wallTimeMs: number;
-  /** Of all versions and tombstones that had been superseded by then, estimated. */
+  /** The estimated size of all versions and tombstones superseded by then. */
   readonly supersededBytes: number;
 }
 
 const intervalMs = 1_000;
 const momentsMax = 8_192;
-/** Moments of a hundred years still fit with it. */
+/** At this resolution, a hundred years of timestamps fit in the table. */
 const exactness = 500;
 const storedBytes = 24 + checkBytes;
 const recordBytes = storedBytes + 10;
@@ -30,11 +30,11 @@ const recordBytes = storedBytes + 10;
 export class MomentTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   readonly nextDeadlineMs = undefined;
-  /** Ascending in all that they tell. */
+  /** Ascending in every field. */
   private moments: Moment[] = [];
-  /** Since the last group: not in the store yet … */
+  /** Added since the last flush, so not yet stored. */
   private readonly added = new Set<Moment>();
-  /** … and still in it. */
+  /** Removed since the last flush, so still stored. */
   private removed: Moment[] = [];
 
   get size(): number {
@@ -45,7 +45,7 @@ export class MomentTable implements ReplicatedTable {
     return recordBytes * (this.added.size + this.removed.length);
   }
 
-  /** The revision after this one is about to be written. */
+  /** Called just before the revision after `revision` is written. */
   note(revision: Revision, clusterTimeMs: number, wallTimeMs: number, supersededBytes: number): void {
     const last = this.moments.at(-1);
     const isSoon =
@@ -59,25 +59,25 @@ export class MomentTable implements ReplicatedTable {
     if (this.moments.length > momentsMax) this.thinOut();
   }
 
-  /** History before this revision is gone: no date leads there. */
+  /** Drops the timestamps of compacted history. */
   compact(revision: Revision): void {
     const first = this.moments.findLastIndex((moment) => moment.revision <= revision);
     if (first > 0) this.keep((_moment, at) => at >= first);
   }
 
   /**
-   * The newest revision of a date, to the second: what was written in the second of the date may be in it.
-   * `newest`: of the state. `undefined`: not known any more, or not yet.
+   * The revision that was current at a wall-clock time. It may include writes from the same second. `newest`
+   * is the state's current revision. Returns `undefined` if the table does not cover that time.
    */
   revisionAt(wallTimeMs: number, newest: Revision): Revision | undefined {
     const after = this.moments.findIndex((moment) => moment.wallTimeMs > wallTimeMs);
     if (after < 0) return this.moments.length === 0 && newest > 0 ? undefined : newest;
     const revision = this.moments[after]?.revision ?? 0;
-    // What came before the first moment may have been written long before the date, or after it.
+    // Revisions before the first timestamp may have been written before or after the date.
     return after === 0 && revision > 0 ? undefined : Math.min(revision, newest);
   }
 
-  /** The newest moment that is at least so old and of a revision at most as high. */
+  /** The latest timestamp at or before both `clusterTimeMs` and `revision`. */
   newestThrough(clusterTimeMs: number, revision: Revision): Moment | undefined {
     return this.moments.findLast(
       (moment) => moment.clusterTimeMs <= clusterTimeMs && moment.revision <= revision,
@@ -91,7 +91,7 @@ export class MomentTable implements ReplicatedTable {
   }
 
   expire(): void {
-    // Compaction ends them.
+    // Only compaction removes timestamps.
   }
 
   takeOperations(operations: StoreOperation[]): void {
@@ -120,9 +120,10 @@ export class MomentTable implements ReplicatedTable {
       kept.add(moment);
       nextMs = clusterTimeMs;
     }
-    // The clock of the wall may have gone on alone: then every other one must do.
+    // If only the wall clock advanced, thinning by cluster time frees nothing, so keep every second entry
+    // instead.
     const isEnough = kept.size < momentsMax;
-    // The first one says where the others begin.
+    // Always keep the first entry, which marks where coverage starts.
     this.keep((moment, at) => at === 0 || (isEnough ? kept.has(moment) : at % 2 === 0));
   }
 

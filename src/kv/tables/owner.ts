@@ -1,29 +1,29 @@
-// The owner of a session or a lease is the principal whose command began it, and nobody else may use it. What
-// an anonymous command began has no owner, and everybody may use it. So has all that is older than the format
-// level of principals: its users must not lose it on the day on which they get names.
+// Ownership of sessions and leases. The owner is the principal that created one, and no other principal may
+// use it. Those created anonymously have no owner and are open to all. So are those created before the format
+// level that introduced principals, so that clients do not lose them in the upgrade.
 
 import type { ByteString } from '../../base/bytes.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { corrupt } from '../records/schema.js';
 
-/** `owner`: `undefined` for what is everybody's. `principal`: `undefined` for who is anonymous. */
+/** An undefined `owner` allows all principals. An undefined `principal` is anonymous. */
 export function mayUse(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
   return owner === undefined || owner === principal;
 }
 
-/** What an owner takes in a record, and counts for in the bound of a table, bytes. */
+/** The encoded size of an owner, which also counts against a table's limit. */
 export function ownerBytes(owner: PrincipalName | undefined): number {
   return owner === undefined ? 0 : 1 + owner.length;
 }
 
-/** u8 length, name; nothing for what is everybody's. Returns where it ends. */
+/** Writes a u8 length and the name, or nothing if there is no owner. Returns the end offset. */
 export function writeOwner(into: Buffer, at: number, owner: PrincipalName | undefined): number {
   if (owner === undefined) return at;
   into[at] = owner.length;
   return at + 1 + into.write(owner, at + 1, 'latin1');
 }
 
-/** Of a record in which an owner begins at `at`, and which ends at `end`. Throws CORRUPT. */
+/** Reads the owner at offset `at` of a record that ends at `end`. Throws CORRUPT. */
 export function readOwner(record: Buffer, at: number, end: number, storeKey: ByteString): PrincipalName {
   const length = at < end ? (record[at] as number) : 0;
   if (length === 0 || length > kvLimits.principalBytesMax || at + 1 + length > end) {

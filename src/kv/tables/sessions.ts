@@ -1,10 +1,10 @@
-// Client sessions: what makes a write happen exactly once however often it is sent. Per session the outcomes
-// above acknowledgedThrough are kept, so that a repeated sequence is answered and not executed. Must never
-// execute a request of a session it does not know, nor open a session a second time: a session is forgotten
-// only when cluster time has left the span in which its first sequence could open it. Whoever is not its
-// owner must neither change a session nor hear anything of it. A command that names a slot must never be
-// taken for one of another session that has the slot now. All decisions follow from entries alone.
-// Source: dissertation §6.3.
+// The session table, which makes writes exactly-once (Raft dissertation §6.3). Each session caches its
+// results above `acknowledgedThrough`, so a retry gets the cached result instead of being executed again.
+//
+// A command of an unknown session is never executed, and a session is never opened twice: it is removed only
+// once its first sequence is too old to open it. Only the owner can change a session or learn anything about
+// it. A command that names a slot is never attributed to a later session in that slot. All decisions depend
+// only on the entries.
 
 import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
@@ -32,7 +32,7 @@ import { mayUse, ownerBytes, readOwner, writeOwner } from './owner.js';
 import { isSameClaim, Slots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
-/** `execute`: the command is new; a result: it was executed before and that was its outcome. */
+/** `'execute'` for a new command, a rejection code, or the cached result of a duplicate. */
 export type Verdict = 'execute' | RefusalCode | KeptResult;
 
 export interface Session {
@@ -41,44 +41,48 @@ export interface Session {
   /** Hash of the id and the owner, for the state hash. */
   readonly idHigh: number;
   readonly idLow: number;
-  /** Its slot, while it is open. One that is older than the format level of slots never has one. */
+  /**
+   * The session's slot while it is open. Sessions opened before the format level that introduced slots have
+   * none.
+   */
   claim: SlotClaim | undefined;
-  /** Cluster time at which the client says it drew the id, milliseconds. */
+  /** The cluster time at which the client claims to have chosen the id. */
   readonly createdMs: number;
   /**
-   * Cluster time from which on the session may be forgotten, milliseconds. Invariant: at least createdMs plus
-   * the session's life, so that a late copy of sequence 1 finds the session or comes too late to open it.
+   * The cluster time from which the session may be removed. Invariant: at least `createdMs` plus the session
+   * TTL, so a late copy of sequence 1 either finds the session or is too old to open it.
    */
   deadlineMs: number;
-  /** The client has all outcomes up to here. Never goes back. */
+  /** The client has received all results through this sequence. Never decreases. */
   acknowledgedThrough: number;
-  /** Ended by the client; kept until its deadline only to refuse late copies. */
+  /** Closed by the client. The session stays until its deadline only to reject late duplicates. */
   closed: boolean;
-  /** Sequence to outcome; all sequences are above acknowledgedThrough and within the window. */
+  /** Cached results by sequence. All are above `acknowledgedThrough` and within the window. */
   readonly outcomes: Map<number, KeptResult>;
-  /** What the paths of transactions among them take in its record. */
+  /** The encoded size of the transaction paths in the cached results. */
   pathsBytes: number;
-  /** Changed since the last group. */
+  /** Changed since the last flush. */
   isTouched: boolean;
-  /** Hash of its record as the last group left it; 0, 0 when it has none. */
+  /** The hash of the session's record as of the last flush; (0, 0) if it has none. */
   storedHigh: number;
   storedLow: number;
 }
 
-// What a session and an outcome count for in the bound of the table. Part of the format: replicas must agree.
+// The bytes charged against the table's limit per session and per result. Part of the format: replicas must
+// agree.
 const sessionBytes = 256;
 const outcomeBytes = 96;
 
 const storedHeaderBytes = 29;
-/** What may be true of a session, in one byte of its record. */
+/** The bits of the flags byte in a session record. */
 const flags = { closed: 1, owned: 2, slotted: 4 } as const;
 /** u32 slot, u32 position and u64 index of the epoch. */
 const storedSlotBytes = 16;
-/** Length of one outcome within a session's record, bytes, without the path of a transaction. */
+/** The size of one result in a session record, without a transaction path. */
 const storedOutcomeBytes = 15;
-/** With the number of its code: the length of a path, one byte, and the path follow. */
+/** Set in the code byte if a u8 length and a transaction path follow. */
 const hasPath = 0x80;
-/** As a session's record has them; never renumbered. */
+/** These numbers are stored in session records and must never change. */
 const codeNumbers: Readonly<Record<KeptCode, number>> = {
   OK: 0,
   CONFLICT: 1,
@@ -95,7 +99,7 @@ export class SessionTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   private readonly sessions = new Map<SessionId, Session>();
   private readonly slots = new Slots<Session>();
-  /** Changed since the last group, in the order of their first change. */
+  /** Sessions changed since the last flush, in order of first change. */
   private touched: Session[] = [];
   private touchedBytes = 0;
   /** Sum of the estimates of all sessions and outcomes. */
@@ -109,7 +113,7 @@ export class SessionTable implements ReplicatedTable {
     return this.openCount;
   }
 
-  /** No session ends before this cluster time; exact after each `expire`, a lower bound between. */
+  /** A lower bound of the next session expiry, in cluster time. It is exact after each `expire`. */
   get nextDeadlineMs(): number | undefined {
     return this.sessions.size === 0 ? undefined : this.deadlineBoundMs;
   }
@@ -118,14 +122,15 @@ export class SessionTable implements ReplicatedTable {
     return this.touchedBytes;
   }
 
-  /** `undefined`: there is no such session, or it has no slot. */
+  /** Returns `undefined` if the session does not exist or has no slot. */
   slotOf(id: SessionId): SessionSlot | undefined {
     const claim = this.sessions.get(id)?.claim;
     return claim && { slot: claim.slot, epochIndex: claim.epochIndex, epochPosition: claim.epochPosition };
   }
 
   /**
-   * What is to be done with a command, whose stamp is sound. `closes`: it ends its session. Changes nothing.
+   * Decides how to handle a command with a valid session header, without changing anything. `closes` is true
+   * if the command closes its session.
    */
   judge(stamp: SessionStamp, nowMs: number, closes: boolean, principal?: PrincipalName): Verdict {
     const session = this.find(stamp);
@@ -138,17 +143,17 @@ export class SessionTable implements ReplicatedTable {
     if (outcome !== undefined) return outcome;
     const acknowledged = Math.max(session.acknowledgedThrough, acknowledgedBy(stamp));
     if (sequence > acknowledged + kvLimits.sessionWindow) return 'SESSION_LIMIT';
-    // Closing keeps no outcome and makes room. When the table is full, only those are refused who fill it:
-    // a client with few open outcomes must not stand still because others never acknowledge theirs.
+    // Closing caches no result and frees space. A full table rejects only the sessions that fill it, so
+    // clients that never acknowledge cannot stall a client with few cached results.
     const isFull = this.bytes + outcomeBytes > kvLimits.sessionTableBytesMax;
     const isRefused = isFull && !closes && session.outcomes.size >= kvLimits.sessionOutcomesAlways;
     return isRefused ? 'SESSION_LIMIT' : 'execute';
   }
 
   /**
-   * Notes that a command came, after `judge` and whatever its verdict: opens or refreshes the session and
-   * forgets what the client acknowledges. The session, or `undefined` when the command has none, or one that
-   * is not its sender's. `epoch`: of a session that is opened; without one it gets no slot.
+   * Records a command's arrival after `judge`, whatever the verdict: opens or refreshes the session and drops
+   * acknowledged results. Returns the session, or `undefined` if there is none or it belongs to another
+   * principal. A new session gets a slot only if `epoch` is given.
    */
   enter(
     stamp: SessionStamp,
@@ -172,7 +177,7 @@ export class SessionTable implements ReplicatedTable {
     return session;
   }
 
-  /** Keeps the outcome of an executed command. */
+  /** Caches the result of an executed command. */
   keep(session: Session, sequence: number, result: KeptResult): void {
     session.outcomes.set(sequence, result);
     const bytes = storedPathBytes(result);
@@ -180,7 +185,7 @@ export class SessionTable implements ReplicatedTable {
     this.bytes += outcomeBytes + bytes;
   }
 
-  /** Ends a session at the client's wish. Nothing of it is executed any more. */
+  /** Closes a session at the client's request. None of its commands is executed afterwards. */
   close(session: Session, nowMs: number): void {
     this.bytes -= bytesOfOutcomes(session);
     session.outcomes.clear();
@@ -193,7 +198,7 @@ export class SessionTable implements ReplicatedTable {
     else this.deadlineBoundMs = Math.min(this.deadlineBoundMs, session.deadlineMs);
   }
 
-  /** After a command of a session that is known: what has become of the session goes into the state hash. */
+  /** Adds the session's state after a command to the state hash. */
   note(session: Session, sequence: number, effects: Hash64): void {
     effects
       .number(session.idHigh)
@@ -207,7 +212,7 @@ export class SessionTable implements ReplicatedTable {
     this.touch(session, storedSessionBytes(session));
   }
 
-  /** Forgets all sessions whose deadline has come. */
+  /** Removes all sessions whose deadline has passed. */
   expire(nowMs: number, effects: Hash64): void {
     const expired: Session[] = [];
     let earliest = Infinity;
@@ -222,7 +227,7 @@ export class SessionTable implements ReplicatedTable {
       this.remove(session);
     }
     this.deadlineBoundMs = earliest;
-    // The table's order is the order of opening, which after a restart is the order of ids instead.
+    // Sort for determinism: the map is in opening order, but in id order after a restart.
     expired.sort((a, b) => (a.id < b.id ? -1 : 1));
     for (const session of expired) {
       effects.number(session.idHigh).number(session.idLow);
@@ -259,7 +264,9 @@ export class SessionTable implements ReplicatedTable {
     if (session.closed) this.openCount--;
   }
 
-  /** Whoever has a slot under another epoch or id is not found: nothing is told of him, not even `DENIED`. */
+  /**
+   * A session that holds the slot under another epoch or id is not found, so not even `DENIED` reveals it.
+   */
   private find(stamp: SessionStamp): Session | undefined {
     if (!isBySlot(stamp)) return this.sessions.get(stamp.sessionId);
     const holder = this.slots.holderOf(stamp.slot);
@@ -273,7 +280,7 @@ export class SessionTable implements ReplicatedTable {
     this.hash.add(high, low);
   }
 
-  /** `recordBytes`: what the session's record takes in the group when it is not in it yet. */
+  /** `recordBytes` is what the session adds to the next flush if it is not yet part of it. */
   private touch(session: Session, recordBytes: number): void {
     if (session.isTouched) {
       this.touchedBytes += storedOutcomeBytes;
@@ -287,7 +294,7 @@ export class SessionTable implements ReplicatedTable {
   private judgeFirst(stamp: SessionStamp, nowMs: number, principal: PrincipalName | undefined): Verdict {
     if (stamp.sequence !== 1 || isBySlot(stamp)) return 'SESSION_EXPIRED';
     const ageMs = nowMs - stamp.createdClusterTimeMs;
-    // At exactly the session's life a session of this id may have been forgotten in this very entry.
+    // At exactly the TTL, this same entry may already have removed a session with this id.
     if (ageMs >= kvLimits.sessionLifeMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
     if (this.openCount >= kvLimits.sessionsMax) return 'SESSION_LIMIT';
     const bytes = this.bytes + sessionBytes + ownerBytes(principal) + outcomeBytes;
@@ -328,8 +335,8 @@ export class SessionTable implements ReplicatedTable {
 }
 
 /**
- * Whether a stamp's numbers can be kept and read back as they are. The door for requests lets no other in; a
- * replica that met one all the same must not come to another state by storing it.
+ * Whether a session header's numbers survive encoding unchanged. Request validation admits no others, but a
+ * replica that sees one anyway must not diverge by storing it.
  */
 export function isSound(stamp: SessionStamp): boolean {
   return (
@@ -339,14 +346,14 @@ export function isSound(stamp: SessionStamp): boolean {
   );
 }
 
-/** Nobody can have the outcome of a command that is only now executed, whatever the client says. */
+/** A client cannot acknowledge the command that is being executed, whatever it claims. */
 function acknowledgedBy(stamp: SessionStamp): number {
   return Math.min(stamp.acknowledgedThrough, stamp.sequence - 1);
 }
 
 /**
- * The client may have learned a cluster time that a new leader has not reached yet. Such a session lives on
- * from that time, otherwise it would be forgotten while its first sequence can still open it.
+ * The client may have learned a cluster time that a new leader has not reached yet. The TTL then runs from
+ * that time; otherwise the session could be removed while its first sequence can still reopen it.
  */
 function deadlineAfter(createdMs: number, nowMs: number): number {
   return Math.max(createdMs, nowMs) + kvLimits.sessionLifeMs;
@@ -385,7 +392,7 @@ function forgetOutcome(session: Session, sequence: number): void {
   session.outcomes.delete(sequence);
 }
 
-/** What the outcomes of a session count for in the bound of the table. */
+/** The bytes that a session's cached results count against the table's limit. */
 function bytesOfOutcomes({ outcomes, pathsBytes }: Session): number {
   return outcomeBytes * outcomes.size + pathsBytes;
 }
@@ -476,7 +483,7 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
   return session;
 }
 
-/** Returns where it ends. */
+/** Returns the end offset. */
 function writeSlot(into: Buffer, at: number, { slot, epochIndex, epochPosition }: SessionSlot): number {
   into.writeUInt32BE(slot, at);
   into.writeUInt32BE(epochPosition, at + 4);
@@ -484,7 +491,7 @@ function writeSlot(into: Buffer, at: number, { slot, epochIndex, epochPosition }
   return at + storedSlotBytes;
 }
 
-/** Of the record of the session `id`, which ends at `end`. Throws CORRUPT. */
+/** Reads the slot from the record of session `id`, which ends at `end`. Throws CORRUPT. */
 function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotClaim {
   const storeKey = sessionKey(id);
   if (at + storedSlotBytes > end) throw corrupt(storeKey, `has no whole slot at byte ${at}`);

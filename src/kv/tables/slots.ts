@@ -1,6 +1,6 @@
-// The slots of open sessions: who has each, and which is the lowest that is free. Must answer by who has a
-// slot now, and never by the order in which they came and went: a replica that has read its sessions from a
-// store gives the same slot next as one that has applied every entry.
+// Tracks which open session holds each slot, and finds the lowest free slot. The result depends only on
+// current occupancy, not on allocation order, so a replica that loaded its sessions from the store assigns
+// the same slot as one that applied every entry.
 
 import { assert } from '../../base/assert.js';
 import { kvLimits, type SlotClaim } from '../commands.js';
@@ -12,15 +12,15 @@ export class Slots<Holder> {
   private readonly holders: (Holder | undefined)[] = [];
   /** One bit for each slot that is taken. */
   private readonly taken = new Int32Array(Math.ceil(kvLimits.sessionsMax / wordBits));
-  /** One bit for each word of `taken` that is full: ten words say where to look among 10,000 slots. */
+  /** One bit for each full word of `taken`, so ten words index 10,000 slots. */
   private readonly full = new Int32Array(Math.ceil(this.taken.length / wordBits));
 
-  /** `slot`: any number that a command names. */
+  /** `slot` comes from a command and may be out of range. */
   holderOf(slot: number): Holder | undefined {
     return slot < this.holders.length ? this.holders[slot] : undefined;
   }
 
-  /** There is one as long as a session may be opened. */
+  /** A free slot exists whenever a session may be opened. */
   get lowestFree(): number {
     const group = this.full.findIndex((bits) => bits !== allBits);
     const word = group * wordBits + lowestClearBit(this.full[group] as number);
@@ -48,7 +48,7 @@ export class Slots<Holder> {
   }
 }
 
-/** Of two claims to one slot. */
+/** Whether two claims to the same slot name the same session. */
 export function isSameClaim(held: SlotClaim, said: SlotClaim): boolean {
   const isSameEpoch = held.epochIndex === said.epochIndex && held.epochPosition === said.epochPosition;
   const isSameId = held.firstIdWord === said.firstIdWord && held.secondIdWord === said.secondIdWord;

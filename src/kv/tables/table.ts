@@ -1,7 +1,7 @@
-// What a replicated table is: a small collection beside the keys, in memory as a whole, changed by entries
-// only, written with the group of those entries. The state machine, snapshots and the proposer of expiries go
-// over the registry (index.ts) and name none of them. A table must be the same on every replica after the
-// same entry, in its records too, wherever groups begin and end.
+// The interface of a replicated table: a small in-memory collection beside the keys, changed only by entries
+// and flushed together with them. The state machine, snapshots and the expiry proposer reach tables through
+// the registry (index.ts). After the same entry, a table and its records must be identical on every replica,
+// regardless of when flushes happen.
 
 import { asBuffer, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
@@ -11,9 +11,9 @@ import type { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 
 export interface ReplicatedTable {
-  /** What it holds, as users count it. */
+  /** The number of items, as reported to users. */
   readonly size: number;
-  /** Nothing of it is over before this cluster time: may be early, never late. `undefined`: never. */
+  /** A lower bound of the next expiry, in cluster time; `undefined` if nothing expires. */
   readonly nextDeadlineMs: number | undefined;
   /** Estimated bytes of what `takeOperations` would add now. */
   readonly groupBytes: number;
@@ -21,24 +21,24 @@ export interface ReplicatedTable {
   readonly hash: ContentHash;
   /** Adds a record read from the store. Throws CORRUPT. */
   restore(storeKey: ByteString, record: Uint8Array): void;
-  /** Ends what is over; what ends goes into `effects`. */
+  /** Removes expired items and adds them to `effects`. */
   expire(clusterTimeMs: number, effects: Hash64): void;
-  /** Adds what brings the store from the last call to the table's state now. */
+  /** Appends the operations that store all changes since the last call. */
   takeOperations(operations: StoreOperation[]): void;
 }
 
 /**
- * The hash of a record of a table: over its key and its check, which stands for the rest. A sum of these
- * shows a record that is missing, too many, or another than it should be.
+ * Hashes a table record's key and checksum, which stands in for its contents. The sum of these hashes reveals
+ * a missing, extra or different record.
  */
 export function hashTableRecord(storeKey: ByteString, record: Uint8Array): [high: number, low: number] {
   const check = asBuffer(record).readUInt32BE(record.length - checkBytes);
   return new Hash64().text(storeKey).number(check).words();
 }
 
-/** What is known of a table without having one. */
+/** Describes a type of table. */
 export interface TableKind<T extends ReplicatedTable = ReplicatedTable> {
-  /** Its records: of a folder of their own. */
+  /** The table's records, which have their own key prefix. */
   readonly record: RecordKind<unknown>;
   create(): T;
 }

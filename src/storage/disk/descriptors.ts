@@ -1,6 +1,6 @@
-// What is done when the system has no file descriptor left: whoever needed one waits and tries again. That
-// says nothing about the disk, so it must never count as a fault of it. Some descriptors are held back that
-// name nothing: what cannot wait, because it is synchronous, takes their place.
+// Handles file descriptor exhaustion. An operation that gets EMFILE or ENFILE waits and retries, and this
+// never counts as a disk fault. A few spare descriptors are kept open and released for synchronous
+// operations, which cannot wait long.
 
 import * as fs from 'node:fs';
 import type { Millis, Report } from '../../base/env.js';
@@ -8,32 +8,35 @@ import { KvorumError } from '../../base/errors.js';
 import type { StorageEvent } from '../events.js';
 import { errnoOf } from './errno.js';
 
-/** Of the system, as a test may replace them. */
+/** The system calls used here. Tests replace them. */
 export interface DescriptorCalls {
-  /** Opens something that is always there. Throws when there is no descriptor for it. */
+  /** Opens a file that always exists. Throws if no descriptor is available. */
   open(): number;
   close(descriptor: number): void;
-  /** Stands still for this long. */
+  /** Blocks the thread. */
   pause(ms: Millis): void;
 }
 
 export interface DescriptorsOptions {
-  /** How many are held back. Default 0. */
+  /** The number of descriptors to reserve. Default 0. */
   readonly spares?: number;
   readonly report?: Report<StorageEvent>;
-  /** Gives up descriptors that are needed less, such as those of connections. */
+  /** Frees less important descriptors, such as those of connections. */
   readonly shed?: () => void;
   readonly calls?: DescriptorCalls;
 }
 
-/** How many a node holds back. */
+/** The number of descriptors that a node reserves. */
 export const spareDescriptors = 4;
 
 const pauseMsMin = 5;
 const pauseMsMax = 500;
-/** Tries that fail although there are descriptors. */
+/** The limit on consecutive retries that fail although descriptors are available. */
 const inVainMax = 10;
-/** What is synchronous holds up the whole process: it waits this often, each time twice as long. */
+/**
+ * A synchronous retry blocks the whole process, so it is limited to this many attempts, with exponential
+ * backoff.
+ */
 const syncPausesMax = 8;
 
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
@@ -44,10 +47,10 @@ const systemCalls: DescriptorCalls = {
   pause: (ms) => void Atomics.wait(sleeper, 0, 0, ms),
 };
 
-/** Whether it was a descriptor, of this process or of the whole system, that was missing. */
+/** Whether the error means that the process or the system is out of file descriptors. */
 export function isOutOfDescriptors(error: unknown): boolean {
   if (/\b(EMFILE|ENFILE)\b|Too many open files/i.test(errnoOf(error) ?? '')) return true;
-  // LevelDB gives the system's words instead of its name for them, beside a code of its own.
+  // LevelDB reports its own code and the system's error text, not the errno name.
   if (!(error instanceof Error) || !('code' in error) || !/^LEVEL_/.test(String(error.code))) return false;
   return /Too many open files/i.test(error.message) || isOutOfDescriptors(error.cause);
 }
@@ -67,7 +70,10 @@ export class Descriptors {
     this.refill();
   }
 
-  /** As `run`, which opens something and is done at once. Throws what `run` throws, `DISK` after waiting. */
+  /**
+   * Calls `run`, which opens a file synchronously, and retries while descriptors are exhausted. Throws what
+   * `run` throws, or `DISK` after the last retry.
+   */
   sync<T>(action: string, run: () => T): T {
     for (let pauses = 0; ; pauses++) {
       try {
@@ -84,9 +90,9 @@ export class Descriptors {
   }
 
   /**
-   * Runs `begin` until it ends in something else than a want of descriptors, and gives that to `done`. There
-   * is no end to the waiting, nothing being wrong with what waits; only what finds none again and again while
-   * there are some must have kept the error of another time, as LevelDB does after a compaction failed.
+   * Retries `begin` while descriptors are exhausted, then passes its result to `done`. There is no timeout,
+   * because the operation itself is fine. It gives up only if the operation keeps failing while descriptors
+   * are available, which indicates a sticky error such as LevelDB's after a failed compaction.
    */
   wait<T>(
     action: string,
@@ -110,7 +116,7 @@ export class Descriptors {
     begin(ended);
   }
 
-  /** As `wait`, for what promises. */
+  /** Like `wait`, for promises. */
   promised<T>(action: string, begin: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.wait<T | undefined>(
@@ -126,7 +132,7 @@ export class Descriptors {
     });
   }
 
-  /** Nothing waits any longer, and nothing is held back. */
+  /** Stops retrying and releases the spare descriptors. */
   close(): void {
     this.isClosed = true;
     while (this.giveSpare());
@@ -140,7 +146,7 @@ export class Descriptors {
     this.options.shed?.();
   }
 
-  /** True when there was one to give up: what comes next may have it. */
+  /** Releases one spare descriptor. Returns false if there was none. */
   private giveSpare(): boolean {
     const spare = this.spares.pop();
     if (spare === undefined) return false;
@@ -148,7 +154,7 @@ export class Descriptors {
     return true;
   }
 
-  /** The shortage is over when as many are held back as should be. */
+  /** Refills the reserve. The shortage is over once it is full. */
   private refill(): void {
     if (this.spares.length === this.sparesMax && !this.isShort) return;
     if (!this.holdBack() || !this.isShort) return;
@@ -156,7 +162,7 @@ export class Descriptors {
     this.options.report?.({ kind: 'descriptorsAgain' });
   }
 
-  /** Whether as many are held back as should be. */
+  /** Opens spare descriptors, and returns whether the reserve is full. */
   private holdBack(): boolean {
     if (this.isClosed) return false;
     try {

@@ -12,7 +12,7 @@ export interface FileSystemStats {
   readonly frsize?: number;
 }
 
-/** The system's, unless a test replaces them. */
+/** The system calls used here. Tests replace them. */
 export interface FileSystemCalls {
   statfs(path: string): Promise<FileSystemStats>;
   /** `frsize` from another source; `undefined` if there is none. */

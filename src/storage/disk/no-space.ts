@@ -1,12 +1,12 @@
-// Whether an error says that the disk is full: the one failure of a disk that passes, and that damages
-// nothing where it was met before anything in use was changed.
+// Recognizes disk-full errors. A full disk is the only transient disk failure, and it corrupts nothing if it
+// occurs before live data is changed.
 
 import { KvorumError } from '../../base/errors.js';
 import { errnoOf } from './errno.js';
 
-/** Whether it was the disk, or its quota, that had no room. */
+/** Whether the error means that the disk is full or the quota is exceeded. */
 export function isNoSpace(error: unknown): boolean {
   if (KvorumError.is(error, 'NO_SPACE')) return true;
-  // LevelDB gives the system's words instead of its name for them.
+  // LevelDB reports the system's error text, not the errno name.
   return /ENOSPC|EDQUOT|No space left|quota exceeded/i.test(errnoOf(error) ?? '');
 }

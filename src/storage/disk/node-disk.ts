@@ -1,6 +1,6 @@
-// The real `Disk`: files of one data folder through node:fs, callbacks for what takes time (faster than
-// promises and FileHandles). Must never report less or more than the system said: each failure is a `DISK`
-// error that names path, offset and errno.
+// The production `Disk`: the files of one data directory, through node:fs. Slow operations use callbacks,
+// which are faster than promises and FileHandles. Every system failure is reported faithfully, as a `DISK`
+// error with path, offset and errno.
 
 import * as fs from 'node:fs';
 import { join } from 'node:path';
@@ -11,13 +11,13 @@ import { attempt, diskError, FolderUses, NodeFile, type WriteCalls } from './nod
 import { writeZeros } from './zeros.js';
 
 /**
- * The system frees a file's space in the call that lets go of it last: 20 to 50 ms for a segment of the log.
- * So many files at once are held open while their names are removed, and closed outside of the loop: half of
- * the threads that the log's syncs need too.
+ * The kernel frees a file's space in the call that drops its last reference, which takes 20 to 50 ms for a
+ * WAL segment. Up to this many files are therefore held open during unlink and closed in the thread pool.
+ * That is half of the pool's threads, which WAL syncs also need.
  */
 const freedLaterMax = 2;
 
-/** A `Disk` whose paths are relative to `root`, a folder that exists. */
+/** A `Disk` whose paths are relative to `root`, an existing directory. */
 export class NodeDisk implements Disk {
   private readonly root: string;
   private readonly calls: WriteCalls;
@@ -26,7 +26,7 @@ export class NodeDisk implements Disk {
   private readonly freeSpace: FreeSpaceMeter;
   private freedLaterCount = 0;
 
-  /** `calls`: the system's own, unless a test wants short writes. `descriptors` are closed with the disk. */
+  /** Tests replace `calls` to inject short writes. `descriptors` is closed with the disk. */
   constructor(root: string, calls: WriteCalls = fs, descriptors: Descriptors = new Descriptors()) {
     this.root = root;
     this.freeSpace = new FreeSpaceMeter(root);
@@ -123,16 +123,15 @@ export class NodeDisk implements Disk {
   }
 
   /**
-   * Waits for what is under way and closes what a node that ended has left open. After it nobody else can be
-   * disturbed by what this disk was told: a write that was still on its way would destroy what a successor
-   * has written. What is begun from now on fails with `DISK`.
+   * Waits for pending operations and closes the files that a stopped node left open. Afterwards no late write
+   * can destroy what a successor writes. New operations fail with `DISK`.
    */
   closeAll(): Promise<void> {
     this.descriptors.close();
     return this.uses.end();
   }
 
-  /** A descriptor of the file, if one can be had. It can be removed without, too. */
+  /** Opens the file to defer freeing its space, if possible. Removal works without this too. */
   private hold(path: string): number | undefined {
     if (this.freedLaterCount >= freedLaterMax) return undefined;
     try {
@@ -142,7 +141,7 @@ export class NodeDisk implements Disk {
     }
   }
 
-  /** Nothing was written through it: whether it closes well says nothing. */
+  /** Closes the descriptor in the background. Nothing was written through it, so errors are ignored. */
   private letGo(descriptor: number): void {
     this.freedLaterCount++;
     const closed = this.uses.begin(() => void this.freedLaterCount--);
@@ -164,10 +163,10 @@ export class NodeDisk implements Disk {
   }
 }
 
-/** Windows cannot sync a folder; its file systems order changes of names by themselves. */
+/** Windows cannot sync a directory; its file systems order directory changes themselves. */
 const canSyncFolders = process.platform !== 'win32';
 
-/** Syncs the folder `fullPath`, which errors call `path`. `done` gets `DISK`. */
+/** Syncs the directory `fullPath`. Errors are `DISK` and name it as `path`. */
 export function syncFolder(fullPath: string, path: string, done: Done, descriptors: Descriptors): void {
   if (!canSyncFolders) {
     setImmediate(() => done(undefined));

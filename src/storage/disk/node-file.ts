@@ -1,22 +1,22 @@
-// One open file of a data folder, and how what is open and under way is counted, so that a node can end with
-// nothing left behind. Must never report less or more than the system said: short writes are continued, and
-// each failure is a `DISK` error that names path, offset and errno.
+// An open file of the data directory, and the tracking of open files and pending operations that lets a node
+// shut down cleanly. Short writes are continued, and every system failure is reported as a `DISK` error with
+// path, offset and errno.
 
 import * as fs from 'node:fs';
 import type { DiskFile, Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
-/** The system's calls that may do less than they were asked for. */
+/** The system calls that may write fewer bytes than requested. */
 export type WriteCalls = Pick<typeof fs, 'write' | 'writev' | 'writevSync'>;
 
-/** What a disk has open and under way. */
+/** Tracks a disk's open files and pending operations. */
 export class FolderUses {
   readonly files = new Set<NodeFile>();
   private underWay = 0;
   private isEnding = false;
   private whenIdle: (() => void) | undefined;
 
-  /** An operation begins, and ends when what is returned has been called. */
+  /** Registers an operation. It ends when the returned callback has been called. */
   begin<Results extends unknown[]>(done: (...results: Results) => void): (...results: Results) => void {
     this.underWay++;
     return (...results) => {
@@ -29,7 +29,7 @@ export class FolderUses {
     };
   }
 
-  /** Throws when the disk is at its end, or `file` was closed: its number may be another file's by now. */
+  /** Throws if the disk is closing or `file` is closed, since its descriptor may have been reused. */
   assertOpen(file?: NodeFile): void {
     if (this.isEnding) throw new Error('the disk is closed');
     if (file !== undefined && !this.files.has(file)) throw new Error('the file is closed');
@@ -38,7 +38,7 @@ export class FolderUses {
   async end(): Promise<void> {
     this.isEnding = true;
     if (this.underWay > 0) await new Promise<void>((resolve) => (this.whenIdle = resolve));
-    // What was to be durable was synced: whether a file closes changes nothing.
+    // Everything that must be durable has been synced, so close errors do not matter.
     for (const file of [...this.files]) file.discard();
   }
 }
@@ -141,16 +141,16 @@ export class NodeFile implements DiskFile {
     attempt('close', this.path, undefined, () => fs.closeSync(this.descriptor));
   }
 
-  /** Closes a file that nobody relies on: whether that succeeds changes nothing. */
+  /** Closes a file that is no longer needed, ignoring errors. */
   discard(): void {
     try {
       this.closeSync();
     } catch {
-      // It is to be forgotten.
+      // The file is being discarded.
     }
   }
 
-  /** What an operation that begins now must fail with. */
+  /** The error for an operation started now, if the file or disk is closed. */
   private refusal(action: string, offset?: number): Error | undefined {
     try {
       attempt(action, this.path, offset, () => this.uses.assertOpen(this));
@@ -161,8 +161,8 @@ export class NodeFile implements DiskFile {
   }
 
   /**
-   * A copy into the page cache is done before a thread of the pool would have woken up; the sync still goes
-   * there.
+   * Writes on this thread, because copying into the page cache is faster than waking a pool thread. The sync
+   * still uses the pool.
    */
   private writeInline(offset: number, parts: readonly Uint8Array[], done: Done): void {
     let failure: Error | undefined;

@@ -1,10 +1,10 @@
-// A disk as somebody sees it who must not change it: recovery repairs what a crash has left, and then reads
-// on; here it only reads on. Must never write.
+// A read-only wrapper of a `Disk`. It lets WAL recovery run on a directory without changing it: the repairs
+// that recovery would make are skipped.
 
 import { assert } from '../../base/assert.js';
 import type { Disk, DiskFile } from '../../base/env.js';
 
-/** Changes have no effect; what makes new files is a bug. */
+/** Repair writes, syncs and removals are ignored. Creating a file is a bug and fails an assertion. */
 export function readOnlyDisk(disk: Disk): Disk {
   const refuse = (): never => assert(false, 'a file would be made in a folder that is only read') as never;
   const nothing = (): void => undefined;

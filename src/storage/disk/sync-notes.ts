@@ -1,28 +1,32 @@
-// The disk of a node under `kvorum chaos`: writes down beside the data folder how far each file is durable,
-// so that a torn write can be made by hand once the node was killed, and lets the disk be full while a marker
-// file says so. The notes themselves are not synced: they only have to survive the process, not the machine.
-// Never part of a node that serves anyone; everything that is written still goes to the real disk first.
+// A `Disk` wrapper for `kvorum chaos`. It records, outside the data directory, how much of each file is
+// synced, so that the harness can simulate a torn write after killing the node. It also simulates a full disk
+// while a marker file exists.
+//
+// The notes are not synced, because they only need to survive the process. All writes still go to the real
+// disk. Production nodes never use this wrapper.
 
 import { closeSync, existsSync, mkdirSync, openSync, readSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Disk, DiskFile, Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
-/** While this file is in the folder of the notes, nothing new can be stored. */
+/** While this file exists in the notes directory, the disk is treated as full. */
 export const fullDiskMarker = 'full';
-/** While this file is there, no sync of the log ends: for a kill between a write and its sync. */
+/**
+ * While this file exists, WAL syncs do not complete, so that a kill can land between a write and its sync.
+ */
 export const heldSyncsMarker = 'hold';
-/** How often is looked whether it is still there, in milliseconds. */
+/** The polling interval for that marker. */
 const holdPollMs = 5;
-/** Two 64-bit integers: the end of what is synced, and the end of what was given to the system. */
+/** Two 64-bit integers: the synced end offset and the written end offset. */
 export const syncNoteBytes = 16;
 
-/** The name of the note about a file of the data folder. */
+/** The name of the note for a file in the data directory. */
 export function syncNoteName(path: string): string {
   return `${path.replaceAll('/', '~')}.note`;
 }
 
-/** The disk, with notes in `folder`, which is made when it is missing. */
+/** Wraps `disk` and keeps its notes in `folder`, which is created if needed. */
 export function withSyncNotes(disk: Disk, folder: string): Disk {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const notePath = (path: string): string => join(folder, syncNoteName(path));
@@ -48,7 +52,7 @@ export function withSyncNotes(disk: Disk, folder: string): Disk {
         return;
       }
       disk.createZeroed(path, bytes, (createError, file) => {
-        // The zeros are no content: what counts as written begins with the first write after them.
+        // The initial zeros do not count as written.
         done(createError, file === undefined ? undefined : new NotedFile(file, note(path, true)));
       });
     },
@@ -57,7 +61,7 @@ export function withSyncNotes(disk: Disk, folder: string): Disk {
     makeDirectorySync: (directory) => disk.makeDirectorySync(directory),
     renameSync: (from, to) => {
       disk.renameSync(from, to);
-      // A segment that gives up its name is zeroed next: what was noted of it holds no more.
+      // A renamed segment is about to be zeroed for reuse, so its note is obsolete.
       if (from.endsWith('.wal')) rmSync(notePath(from), { force: true });
       else if (existsSync(notePath(from))) renameSync(notePath(from), notePath(to));
     },
@@ -73,7 +77,7 @@ export function withSyncNotes(disk: Disk, folder: string): Disk {
   };
 }
 
-/** What is known of one file. Invariant: synced <= written. */
+/** The synced and written offsets of one file. Invariant: synced <= written. */
 class SyncNote {
   private readonly descriptor: number;
   private readonly buffer = Buffer.alloc(syncNoteBytes);
@@ -81,7 +85,7 @@ class SyncNote {
   private written = 0;
   private readonly holdMarker: string;
 
-  /** `fresh`: the file begins empty, whatever an earlier one of its name left. */
+  /** `fresh` means that the file is new, so any earlier note under its name is ignored. */
   constructor(path: string, fresh: boolean, holdMarker: string) {
     this.holdMarker = holdMarker;
     const known = !fresh && existsSync(path);
@@ -96,7 +100,7 @@ class SyncNote {
   writing(offset: number, end: number, parts: readonly Uint8Array[]): void {
     const { written } = this;
     if (end <= written) return;
-    // Zeros over the end of the content cut it off, as the repair of a torn tail does.
+    // Zeros written over the end of the content truncate it, as when a torn tail is repaired.
     if (parts.every(isZero)) this.written = Math.max(this.synced, Math.min(written, offset));
     else this.written = end;
     if (this.written !== written) this.store();
@@ -107,7 +111,7 @@ class SyncNote {
     return existsSync(this.holdMarker);
   }
 
-  /** How far a sync that begins now reaches. */
+  /** The offset that a sync started now will cover. */
   get syncing(): number {
     return this.written;
   }
@@ -123,7 +127,7 @@ class SyncNote {
     closeSync(this.descriptor);
   }
 
-  /** One small write at the start of the file: a killed process leaves the old pair or the new one. */
+  /** A single small write, so a killed process leaves either both old offsets or both new ones. */
   private store(): void {
     this.buffer.writeBigUInt64LE(BigInt(this.synced), 0);
     this.buffer.writeBigUInt64LE(BigInt(this.written), 8);

@@ -1,25 +1,24 @@
-// Fills a file of the log with zeros, a new one or one that is used again. Must never hold up the syncs of
-// the log for long.
+// Fills a new or recycled WAL segment with zeros, in steps small enough not to delay WAL syncs.
 
 import type { DiskFile, Done } from '../../base/env.js';
 
 /**
- * Zeros are written in small pieces: Linux keeps a file in units as large as the writes that made it, and
- * goes over a whole unit for each append to it. 30 µs for an append and its sync, 40 to 60 with pieces of 2
- * MiB.
+ * Zeros are written in small pieces. Linux caches a file in folios as large as the writes that created them,
+ * and processes a whole folio on each append. An append and its sync take 30 µs this way, and 40 to 60 µs
+ * with 2 MiB pieces.
  */
 const zeroPieceBytes = 65_536;
-/** They are synced after so many, so that one sync never has to wait for very much. */
+/** Sync after this many bytes, so that no single sync takes long. */
 const zeroSyncBytes = 16 * zeroPieceBytes;
 
-/** Makes the first `bytes` of a new file zeros, durably. `done` gets the first failure. */
+/** Durably fills the first `bytes` of a new file with zeros. `done` gets the first error. */
 export function writeZeros(file: DiskFile, bytes: number, done: Done): void {
   writeInPieces(file, bytes, zeroPieceBytes, done);
 }
 
 /**
- * The same for all of a file that was in use. The system has its units already, so larger pieces do no harm,
- * and save the loop fifteen of sixteen calls.
+ * Durably zeroes a whole recycled file. Its folios already exist, so larger pieces are harmless and need a
+ * sixteenth of the calls.
  */
 export function overwriteWithZeros(file: DiskFile, done: Done): void {
   writeInPieces(file, file.sizeSync(), zeroSyncBytes, done);

@@ -1,5 +1,6 @@
-// `anonymous.json`: this node lets clients in that show no certificate, or did so when it ran last. Kept
-// until what such clients left behind has ended, so that a restart with other settings does not forget it.
+// The marker file `anonymous.json`: this node admits clients without a certificate, or did on its last run.
+// It stays until everything that such clients created has ended, so a restart with other settings does not
+// forget them.
 
 import type { Disk } from '../../base/env.js';
 import { writeJsonFile } from './json-file.js';

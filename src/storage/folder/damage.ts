@@ -1,7 +1,7 @@
-// `damaged.json`: what this node found to be damaged while it ran, so that its next start treats it as
-// damaged although it may look whole then (a block that was read badly once, a record that contradicts
-// itself), or that its history is another one than that of its cluster. It names the folder it is about: once
-// that is not in use any more the note is void.
+// The marker file `damaged.json`. It records corruption found at runtime, so that the next start treats the
+// store or WAL as corrupt even if it then looks intact (after a transient bad read or an inconsistent
+// record). It also records that the log has diverged from the cluster's. The marker names a directory, and is
+// obsolete once that directory is no longer in use.
 
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -10,19 +10,19 @@ import { readJsonFile, writeJsonFile } from './json-file.js';
 
 export interface Damage {
   readonly what: 'store' | 'log';
-  /** Its folder: `Current.store` or `Current.log`. */
+  /** The affected directory: `Current.store` or `Current.log`. */
   readonly name: string;
-  /** What was found, with file and place. */
+  /** What was found, with file and position. */
   readonly message: string;
 }
 
 /**
- * The log is whole, and holds committed entries that the log of the leader lacks. It may be the only one that
- * has them, so nothing replaces it unasked.
+ * The log is intact but holds committed entries that the leader's log lacks. It may be their only copy, so it
+ * is never replaced automatically.
  */
 export interface OtherHistory {
   readonly what: 'history';
-  /** Its folder: `Current.log`. */
+  /** The affected directory: `Current.log`. */
   readonly name: string;
   readonly message: string;
 }
@@ -32,7 +32,7 @@ export type Noted = Damage | OtherHistory;
 export const notePath = 'damaged.json';
 const formatVersion = 1;
 
-/** What was noted about the store or log in use; `undefined` when there is nothing. Throws `CORRUPT`. */
+/** The marker for the store or WAL in use, or `undefined` if there is none. Throws `CORRUPT`. */
 export function readNote(disk: Disk, current: Current): Noted | undefined {
   const fields = readJsonFile(disk, notePath, formatVersion);
   if (fields === undefined) return undefined;
@@ -49,19 +49,19 @@ function isKind(what: unknown): what is Noted['what'] {
   return what === 'store' || what === 'log' || what === 'history';
 }
 
-/** Makes the note durable. Throws `DISK`. */
+/** Durably writes the marker. Throws `DISK`. */
 export function writeNote(disk: Disk, noted: Noted): void {
   writeJsonFile(disk, notePath, formatVersion, { ...noted });
 }
 
-/** Removes a note that is void, so that it is never taken for one about a later folder of the same name. */
+/** Removes an obsolete marker, so that it is not applied to a later directory of the same name. */
 export function clearNote(disk: Disk): void {
   if (!disk.existsSync(notePath)) return;
   disk.removeSync(notePath);
   disk.syncDirectorySync('.');
 }
 
-/** What the next start must know of an error that ends this node; `undefined` when that is nothing. */
+/** The marker to write for a fatal error, or `undefined` if the next start need not know about it. */
 export function noteOf(error: unknown, current: Current): Noted | undefined {
   if (KvorumError.is(error, 'DIVERGED') && error.details['diverged'] === 'history') {
     return { what: 'history', name: current.log, message: error.message };
@@ -70,9 +70,8 @@ export function noteOf(error: unknown, current: Current): Noted | undefined {
 }
 
 /**
- * Which part of the disk the error says to be damaged; `undefined` for every other error, also for what is
- * not damaged but of a newer format. Not every CORRUPT is the disk's: an entry that no member can read is
- * the same on all.
+ * The store or WAL that an error shows to be corrupt, or `undefined` for any other error. A newer format is
+ * not corruption. Nor is every CORRUPT error local: an undecodable entry is the same on all members.
  */
 export function damageOf(error: unknown, current: Current): Damage | undefined {
   if (KvorumError.is(error, 'DIVERGED')) {

@@ -1,6 +1,6 @@
-// Who a data folder belongs to: `identity.json` names the node and the folder's own random `instanceId`,
-// which peers compare. Must never give a new identity to a folder that had one: a node that lost its data and
-// came back under its old name could vote twice in a term.
+// The identity of a data directory. `identity.json` holds the node id and a random `instanceId`, which peers
+// compare. A directory never gets a second `instanceId`: a node that lost its data and returned under its old
+// name could vote twice in one term.
 
 import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
@@ -9,7 +9,7 @@ import { readJsonFile, writeJsonFile } from './json-file.js';
 
 export interface FolderIdentity {
   readonly nodeId: NodeId;
-  /** Drawn when the folder was first used, 32 hexadecimal digits. */
+  /** 32 random hexadecimal digits, chosen when the directory was first used. */
   readonly instanceId: string;
 }
 
@@ -17,21 +17,21 @@ export interface DataFolderOptions {
   readonly disk: Disk;
   readonly entropy: Entropy;
   readonly nodeId: NodeId;
-  /** It is part of no cluster yet, so that it may be called something else than before. Default false. */
+  /** The node is not yet in a cluster, so its id may change. Default false. */
   readonly isFree?: boolean;
 }
 
 const identityPath = 'identity.json';
 /**
- * Raised when anything in the folder is laid out in another way, the stores too: what an earlier kvorum has
- * left would look damaged.
+ * Increment this whenever the layout of the directory or its stores changes. Otherwise older data would look
+ * corrupt.
  */
 const formatVersion = 2;
 
 /**
- * The identity of the folder; an empty folder gets one, durably. Only one process may do this at a time: hold
- * the lock (folder-lock.ts). Throws `IDENTITY` for another node's folder, `FORMAT` for one of an earlier
- * kvorum, `CORRUPT` for a damaged or newer file, `DISK`.
+ * Returns the directory's identity, creating it durably if the directory is new. The caller must hold the
+ * lock (folder-lock.ts). Throws `IDENTITY` for another node's directory, `FORMAT` for an older format,
+ * `CORRUPT` for a corrupt or newer file, or `DISK`.
  */
 export function openDataFolder({ disk, entropy, nodeId, isFree }: DataFolderOptions): FolderIdentity {
   const found = identityOf(disk);
@@ -55,12 +55,12 @@ export function openDataFolder({ disk, entropy, nodeId, isFree }: DataFolderOpti
       },
     );
   }
-  // A process killed just after the rename may have left the file's name only in memory.
+  // A process killed just after the rename may have left the directory entry unsynced.
   disk.syncDirectorySync('.');
   return { nodeId, instanceId };
 }
 
-/** Whose folder it is; `undefined` for one that no node has used. Throws `FORMAT`, `CORRUPT` or `DISK`. */
+/** The directory's identity, or `undefined` if no node has used it. Throws `FORMAT`, `CORRUPT` or `DISK`. */
 export function identityOf(disk: Disk): FolderIdentity | undefined {
   const fields = readJsonFile(disk, identityPath, formatVersion);
   if (fields === undefined) return undefined;

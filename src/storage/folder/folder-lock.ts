@@ -1,8 +1,7 @@
-// One process per data folder. The lock is LevelDB's own (fcntl on a LOCK file), held on an empty store in
-// `lock` that is open as long as the process: the store proper is replaced when a snapshot is installed. The
-// kernel drops it with the process, however that ends, so nothing stale stays behind, and it holds across
-// containers that share the folder, which a socket or a file with a process id would not. Beside it stands
-// the holder's process id, only for the message to whoever comes second; it is never used to decide anything.
+// Locks a data directory for one process. It uses LevelDB's fcntl lock on an empty database in `lock`,
+// because the real store is replaced when a snapshot is installed. The kernel releases the lock however the
+// process ends, so it is never stale. Unlike a socket or a PID file, it also works across containers that
+// share the directory. The holder's PID is stored only for error messages.
 
 import {
   existsSync,
@@ -21,7 +20,7 @@ import { isNoSpace } from '../disk/no-space.js';
 import { writePrivateFile } from './modes.js';
 
 const lockName = 'lock';
-/** In the lock's folder; not a name that LevelDB uses. */
+/** A file in the lock directory. LevelDB does not use this name. */
 const holderName = 'HOLDER';
 /** Lists the open file descriptors of this process on Linux and macOS. */
 const descriptorDirectory = '/dev/fd';
@@ -34,8 +33,8 @@ export interface FolderLock {
 }
 
 /**
- * Makes this process the only one that uses the data folder, until `release` or its end. Rejects with
- * `IDENTITY` when it is in use, `DISK` otherwise.
+ * Locks the data directory until `release` or process exit. Rejects with `IDENTITY` if it is in use, and
+ * `DISK` otherwise.
  */
 export async function lockDataFolder(
   dataDirectory: string,
@@ -130,7 +129,7 @@ async function openLock(directory: string): Promise<Level> {
   return database;
 }
 
-/** The `IDENTITY` error for a folder of the data folder that another process has open. */
+/** The `IDENTITY` error for a locked subdirectory of the data directory. */
 export function folderInUse(directory: string, cause: unknown): KvorumError {
   const pid = holderOf(join(dirname(directory), lockName)) ?? holderOf(directory);
   const holder =
@@ -140,13 +139,12 @@ export function folderInUse(directory: string, cause: unknown): KvorumError {
   return new KvorumError('IDENTITY', message, { details: { path: directory, pid }, cause });
 }
 
-/** A failure to write it harms nobody. */
+/** Records this process's PID, on a best-effort basis. */
 function noteHolder(directory: string): void {
   try {
     writePrivateFile(join(directory, holderName), `${process.pid}\n`);
   } catch {
-    // The disk may be full. The message of a second process is then
-    // less exact.
+    // The disk may be full. A second process then only gets a less precise error.
   }
 }
 

@@ -1,6 +1,6 @@
-// Small JSON files of the data folder that are replaced whole: written under another name, synced, renamed,
-// and the folder synced, so that a crash leaves the old or the new one and never a half. Each carries a
-// checksum of what it says. Must never give out what was changed by anything but `writeJsonFile`.
+// Reads and atomically replaces the small JSON files of the data directory. A file is written under a
+// temporary name, synced and renamed, and then the directory is synced, so a crash leaves either the old or
+// the new version. Each file has a checksum, so contents not written by `writeJsonFile` are rejected.
 
 import { crc32 } from '../../base/crc32.js';
 import type { Disk } from '../../base/env.js';
@@ -9,8 +9,8 @@ import { KvorumError } from '../../base/errors.js';
 const bytesMax = 262_144;
 
 /**
- * The object in the file without its `formatVersion` and checksum, or `undefined` when there is no such file.
- * Throws `CORRUPT` for a file that is damaged or of a newer format.
+ * The file's fields without `formatVersion` and the checksum, or `undefined` if it does not exist. Throws
+ * `CORRUPT` if it is corrupt or has a newer format.
  */
 export function readJsonFile(
   disk: Disk,
@@ -41,7 +41,7 @@ export function readJsonFile(
   return fields;
 }
 
-/** Makes the object durable in the file, replacing what was there. Throws `DISK`. */
+/** Atomically and durably replaces the file. Throws `DISK`. */
 export function writeJsonFile(
   disk: Disk,
   path: string,
@@ -52,10 +52,7 @@ export function writeJsonFile(
   commitJsonFile(disk, path);
 }
 
-/**
- * Makes the object durable beside the file, which stays as it is: what follows takes no more room on the
- * disk. Throws `DISK`.
- */
+/** Durably writes the temporary file, so that the commit needs no more disk space. Throws `DISK`. */
 export function prepareJsonFile(
   disk: Disk,
   path: string,
@@ -75,13 +72,13 @@ export function prepareJsonFile(
   }
 }
 
-/** Puts what was prepared in the place of the file, durably. Throws `DISK`. */
+/** Durably renames the prepared file into place. Throws `DISK`. */
 export function commitJsonFile(disk: Disk, path: string): void {
   disk.renameSync(unfinishedPath(path), path);
   disk.syncDirectorySync('.');
 }
 
-/** Of the fields and their order, not of how the file is laid out. 8 hexadecimal digits. */
+/** Covers the fields and their order, but not whitespace. Returns 8 hexadecimal digits. */
 function checksumOf(said: Record<string, unknown>): string {
   return crc32(JSON.stringify(said)).toString(16).padStart(8, '0');
 }

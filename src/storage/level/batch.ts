@@ -1,8 +1,9 @@
-// Batches on their way into one LevelDB, one after the other. LevelDB copies each record at once, into memory
-// that `level` frees only at a full collection of garbage, and that V8 knows nothing of: hundreds of
-// megabytes of it gathered. So one chained batch is filled again and again, by the methods that
-// abstract-level names for those who implement it; the public ones close it after one write. `batch(array)`
-// frees its memory, but takes 6 µs for an operation, twenty times as long (Node 20).
+// A reusable LevelDB write batch. LevelDB copies each record into native memory that V8 does not track and
+// `level` frees only in a full garbage collection, so fresh batches accumulate hundreds of megabytes.
+//
+// One chained batch is therefore refilled through abstract-level's implementer methods; the public ones close
+// it after one write. `batch(array)` frees its memory but takes 6 µs per operation, twenty times as long
+// (Node 20).
 
 import type { Level } from 'level';
 import { assertNever } from '../../base/assert.js';
@@ -11,7 +12,7 @@ import type { StoreOperation } from '../../kv/store.js';
 
 export type Database = Level<Buffer, Uint8Array>;
 
-/** They check nothing, not even that the database is open. */
+/** These methods validate nothing, not even that the database is open. */
 interface Chained {
   _put(key: Uint8Array, value: Uint8Array): void;
   _del(key: Uint8Array): void;
@@ -19,11 +20,11 @@ interface Chained {
   _write(options: { readonly sync: boolean }): Promise<void>;
 }
 
-/** Room for a key of each usual length. */
+/** A reusable key buffer for each common length. */
 const keyRooms = Array.from({ length: 128 }, (_, length) => Buffer.allocUnsafe(length));
 
 export class Batch {
-  /** Of the keys and values in it. */
+  /** The total size of the keys and values in the batch. */
   bytes = 0;
   private readonly database: Database;
   private readonly unchecked: Chained;
@@ -33,7 +34,7 @@ export class Batch {
     this.unchecked = database.batch() as unknown as Chained;
   }
 
-  /** Not while it is written. */
+  /** Must not be called during a write. */
   add(operation: StoreOperation): void {
     const key = lentKey(operation.key);
     this.bytes += key.length;
@@ -51,14 +52,15 @@ export class Batch {
   }
 
   /**
-   * Durable, all or nothing, when it resolves; then it is empty. Closing waits for a write that has begun.
+   * Writes the batch atomically and durably, then clears it. Closing the database waits for a write in
+   * progress.
    */
   async write(): Promise<void> {
     if (this.bytes > 0) await this.chained._write({ sync: true });
     if (this.database.status === 'open') this.clear();
   }
 
-  /** Not while it is written. */
+  /** Must not be called during a write. */
   clear(): void {
     this.chained._clear();
     this.bytes = 0;
@@ -70,7 +72,7 @@ export class Batch {
   }
 }
 
-/** The bytes of a key, for a call that is done with them when it returns. */
+/** A key's bytes in a shared buffer. The callee must not keep it after returning. */
 export function lentKey(key: ByteString): Buffer {
   const room = keyRooms[key.length] ?? Buffer.allocUnsafe(key.length);
   writeByteString(room, 0, key);

@@ -1,9 +1,9 @@
-// The ways in which LevelDB writes numbers and checksums, in all kinds of its files. Must never read beyond
-// the bytes it was given: lengths come from the disk. Source: LevelDB's util/coding.h and util/crc32c.h.
+// Decodes the varints and CRC32C checksums used in all LevelDB files. Lengths come from the disk, so reads
+// never go beyond the given bytes. Source: LevelDB's util/coding.h and util/crc32c.h.
 
-/** Numbers of seven bits per byte, the smallest first, and texts with their length before them. */
+/** Reads varints and length-prefixed strings. */
 export class FieldReader {
-  /** A field ended after the record did. */
+  /** Set if a field ran past the end of the record. */
   isOver = false;
   private readonly bytes: Buffer;
   private at = 0;
@@ -35,7 +35,7 @@ export class FieldReader {
 }
 
 const castagnoli = 0x82f6_3b78;
-/** Eight tables of 256: the k-th says what a byte adds that has k more behind it ("slicing by 8"). */
+/** Slicing-by-8 lookup tables: table k gives the contribution of a byte that is followed by k more. */
 const tables = new Int32Array(8 * 256);
 for (let index = 0; index < tables.length; index++) {
   let value = index < 256 ? index : (tables[index - 256] as number);
@@ -43,7 +43,7 @@ for (let index = 0; index < tables.length; index++) {
   tables[index] = value;
 }
 
-/** Eight bytes at a time: each start goes over the keys of the whole store. */
+/** Processes eight bytes at a time, because every start checksums the keys of the whole store. */
 export function crc32c(bytes: Buffer): number {
   const { length } = bytes;
   const view = new DataView(bytes.buffer, bytes.byteOffset, length);
@@ -56,7 +56,7 @@ export function crc32c(bytes: Buffer): number {
   return ~crc >>> 0;
 }
 
-/** What four bytes add, by the four tables from `first` on. */
+/** The contribution of four bytes, using the four tables from `first` on. */
 function shareOf(word: number, first: number): number {
   return (
     (tables[first + 768 + (word & 0xff)] as number) ^
@@ -66,7 +66,7 @@ function shareOf(word: number, first: number): number {
   );
 }
 
-/** LevelDB does not store checksums as they are: `doc/log_format.md`. */
+/** Reverses the masking that LevelDB applies to stored checksums (`doc/log_format.md`). */
 export function unmask(masked: number): number {
   const rotated = (masked - 0xa282_ead8) >>> 0;
   return ((rotated >>> 17) | (rotated << 15)) >>> 0;

@@ -1,8 +1,9 @@
-// Looks at the files of a LevelDB folder before LevelDB opens it, for the damage that LevelDB itself passes
-// over. It skips the records of its log that have a wrong checksum and takes those after them: what it then
-// holds is no state that ever was. Without CURRENT it begins anew on top of the files that are there. It does
-// not verify tables when it reads them. Must never call damaged what a crash can leave: only one batch is
-// ever written and not yet synced, so only the last one of the log may be torn.
+// Checks a LevelDB directory before it is opened, for corruption that LevelDB ignores. LevelDB skips log
+// records with a bad checksum and applies later ones, which yields a state that never existed. Without
+// CURRENT it starts a new database over the existing files. It does not verify tables on reads.
+//
+// The normal effects of a crash are never reported as corruption. At most one batch is unsynced at a time, so
+// only the last batch of the log may be torn.
 
 import { existsSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
@@ -11,9 +12,9 @@ import { readRecords } from './log-records.js';
 import { readManifest, type Manifest } from './manifest.js';
 import { problemOfBlocks, type TableCheckOptions } from './tables.js';
 
-/** So the next ones are read while one is checked; LevelDB itself opens more files than that afterwards. */
+/** Tables checked concurrently, to overlap reads with checking. LevelDB itself opens more files than this. */
 const tablesAtOnce = 4;
-/** Of a batch: the number of its first operation, then how many it holds. */
+/** A batch header holds the sequence number of the first operation and the operation count. */
 const batchHeaderBytes = 12;
 
 /**
@@ -24,8 +25,8 @@ const batchHeaderBytes = 12;
 export const historyCheckBytesMax = 64 * 1024 * 1024;
 
 /**
- * What is damaged in the store of `directory`, in words; `undefined` when nothing is found. Data blocks are
- * verified in the newest tables, up to `dataBytesMax` of them; all other blocks in every table.
+ * Describes the first corruption in the database, or returns `undefined`. Data blocks are verified in the
+ * newest tables, up to `dataBytesMax`; all other blocks are verified in every table.
  */
 export async function findStoreDamage(
   directory: string,
@@ -39,7 +40,7 @@ export async function findStoreDamage(
   return problem ?? (await problemOfLogs(directory, manifest));
 }
 
-/** Of the first one that has one. */
+/** Describes the first corrupt table. */
 async function problemOfTables(
   directory: string,
   manifest: Manifest,
@@ -52,7 +53,7 @@ async function problemOfTables(
       bytesLeft -= bytes;
       return problemOfTable(directory, table, bytes, { skipsData: bytesLeft < 0 });
     });
-    // Settled: whoever tries again for want of descriptors must find none of these open.
+    // Wait for all checks, so that none still holds a descriptor if the caller retries after EMFILE.
     for (const result of await Promise.allSettled(checks)) {
       if (result.status === 'rejected') throw result.reason;
       if (result.value !== undefined) return result.value;
@@ -81,7 +82,7 @@ export async function problemOfTable(
   }
 }
 
-/** Whether a batch is missing between two others, or before the first one. */
+/** Describes a corrupt or missing batch in LevelDB's logs, other than a torn last one. */
 export async function problemOfLogs(
   directory: string,
   { firstLog, lastSequence }: Manifest,
@@ -89,7 +90,7 @@ export async function problemOfLogs(
   const logs = (await namesIn(directory))
     .filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= firstLog)
     .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
-  /** Of the operation that comes next. */
+  /** The expected sequence number of the next operation. */
   let next: number | undefined;
   let damaged: string | undefined;
   for (const name of logs) {
@@ -100,7 +101,7 @@ export async function problemOfLogs(
         continue;
       }
       const place = `the batch at offset ${record.offset} of ${name}`;
-      // The batch after the bad place was begun when that one had been synced.
+      // A later batch starts only after the bad one was synced, so this is not a torn write.
       if (damaged !== undefined) return `${damaged}, and ${place} comes after it`;
       if (record.bytes.length < batchHeaderBytes) return `${place} has ${record.bytes.length} bytes`;
       const sequence = Number(record.bytes.readBigUInt64LE(0));
@@ -117,7 +118,7 @@ async function namesIn(directory: string): Promise<string[]> {
   try {
     return await readdir(directory);
   } catch (error) {
-    // A store that is to be made.
+    // The store does not exist yet.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
     throw error;
   }

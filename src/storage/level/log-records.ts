@@ -1,5 +1,5 @@
-// Reads the record format that LevelDB's logs and manifests share, and tells a torn write from bit rot.
-// Source: LevelDB's doc/log_format.md.
+// Reads the record format that LevelDB's logs and manifests share, and distinguishes a torn write from bit
+// rot. Source: LevelDB's doc/log_format.md.
 
 import { open } from 'node:fs/promises';
 import { crc32c, unmask } from './bytes.js';
@@ -11,12 +11,12 @@ const blocksPerRead = 8;
 
 type LogRecord =
   | { readonly kind: 'whole'; readonly offset: number; readonly bytes: Buffer }
-  /** `isRotten`: it was once written whole, so no crash explains it. */
+  /** `isRotten` means that the record was once written completely, so a crash does not explain it. */
   | { readonly kind: 'bad'; readonly offset: number; readonly isRotten?: boolean };
 
 const pieceKinds = { zero: 0, full: 1, first: 2, middle: 3, last: 4 } as const;
 
-/** The records of a file in order, and each place where one cannot be read. */
+/** Yields the records of a file in order, and the offset of each unreadable one. */
 export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
   const file = await open(path, 'r');
   try {
@@ -38,15 +38,16 @@ export async function* readRecords(path: string): AsyncGenerator<LogRecord> {
   }
 }
 
-/** Whether the piece at `at` is within the block and has the right checksum, if it has this length. */
+/** Whether the fragment at `at`, assuming this length, lies within the block and has a valid checksum. */
 function hasChecksum(block: Buffer, at: number, length: number): boolean {
   const end = at + headerBytes + length;
   return end <= block.length && unmask(block.readUInt32LE(at)) === crc32c(block.subarray(at + 6, end));
 }
 
 /**
- * LevelDB drops the rest of the block after a bad piece, with every record in it. A piece that another record
- * follows had been synced, and one that is right but for one bit of its length was written whole.
+ * Detects bit rot, which matters because LevelDB drops the rest of the block after a bad fragment. A fragment
+ * followed by another record had been synced, and one that is valid except for one bit of its length was
+ * written completely.
  */
 function isRotten(block: Buffer, at: number, length: number): boolean {
   const next = at + headerBytes + length;
@@ -56,10 +57,10 @@ function isRotten(block: Buffer, at: number, length: number): boolean {
   return false;
 }
 
-/** Puts the pieces of records together: none crosses the end of a block. */
+/** Reassembles records from their fragments. No fragment crosses a block boundary. */
 class Assembly {
   private pieces: Buffer[] = [];
-  /** Of the record whose pieces are being gathered. */
+  /** The offset of the record being assembled. */
   private begun: number | undefined;
 
   *takeBlock(block: Buffer, blockOffset: number): Generator<LogRecord> {
@@ -71,18 +72,18 @@ class Assembly {
       // Space that was allocated and never written.
       if (kind === pieceKinds.zero && length === 0) return;
       if (!hasChecksum(block, at, length)) {
-        // Its length is not to be trusted: LevelDB goes on with the next block, too.
+        // The length cannot be trusted, so skip to the next block, as LevelDB does.
         this.forget();
         yield { kind: 'bad', offset, isRotten: isRotten(block, at, length) };
         return;
       }
-      // The buffer is used again for the blocks to come.
+      // Copy the fragment, because the buffer is reused for later blocks.
       yield* this.takePiece(kind, offset, Buffer.from(block.subarray(at + headerBytes, end)));
       at = end;
     }
   }
 
-  /** A record whose last piece is missing. */
+  /** Returns a bad record if the file ends before the last fragment. */
   end(): LogRecord | undefined {
     return this.begun === undefined ? undefined : { kind: 'bad', offset: this.begun };
   }

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { FieldReader } from './bytes.js';
 import { readRecords } from './log-records.js';
 
-/** What LevelDB's own record of its files says. */
+/** The state described by LevelDB's manifest. */
 export interface Manifest {
-  /** Logs of smaller numbers are in the tables already. */
+  /** Logs with lower numbers are already in the tables. */
   readonly firstLog: number;
   /** Operations through this one are in the tables or in the logs. */
   readonly lastSequence: number;
@@ -17,7 +17,7 @@ export interface Manifest {
   readonly tables: ReadonlyMap<number, number>;
 }
 
-/** Fields of a record of the manifest, by their tag. */
+/** The field tags of a manifest record. */
 const tags = {
   comparator: 1,
   logNumber: 2,

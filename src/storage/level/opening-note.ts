@@ -1,18 +1,19 @@
-// A note beside a store while LevelDB opens it. LevelDB ends the whole process (SIGABRT) on some damage that
-// nothing finds before: the note is what is left of such a start. Anything else that ends a process at that
-// moment leaves it too, so only several in a row mean damage. Best effort: no opening fails for its note.
+// Detects stores that crash the process on open. LevelDB aborts (SIGABRT) on some corruption that no earlier
+// check finds, so a marker file is kept beside the store while it opens. Any other kill at that moment also
+// leaves the marker, so only several in a row count as corruption. This is best effort: a marker failure
+// never fails the open.
 
 import { readFileSync, rmSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
 import { writePrivateFile } from '../folder/modes.js';
 
-/** Openings in a row that ended with their process, before the store counts as damaged. */
+/** After this many consecutive crashes during open, the store counts as corrupt. */
 const endedMax = 3;
 
 /**
- * The store in `directory` is about to be opened. Throws `CORRUPT` when the last openings all ended with
- * their process; the one after that is tried again, for whoever has no other copy of the data.
+ * Call before opening the store. Throws `CORRUPT` if the last `endedMax` opens all crashed. The start after
+ * that tries again, in case this is the only copy of the data.
  */
 export function beginOpening(directory: string): void {
   const ended = readCount(directory);
@@ -27,16 +28,18 @@ export function beginOpening(directory: string): void {
   try {
     writePrivateFile(notePath(directory), String(ended + 1));
   } catch {
-    // A full disk: what the store itself needs will tell.
+    // The disk may be full. If so, the store's own writes will report it.
   }
 }
 
-/** The store was opened or refused, and the process is still there; or the store is removed. */
+/**
+ * Removes the marker. Call when the open has succeeded or failed without a crash, or the store is removed.
+ */
 export function endOpening(directory: string): void {
   try {
     rmSync(notePath(directory), { force: true });
   } catch {
-    // It counts as one more opening that ended with its process.
+    // The leftover marker counts as one more crash.
   }
 }
 

@@ -1,12 +1,14 @@
-// The `OrderedStore` over LevelDB. A shell: here, and not above, promises become callbacks. Must never write
-// again after a batch failed (LevelDB itself goes on after a failed append, and what follows may be
-// unreadable), never have two batches under way (their order would be undefined), and never answer a batch
-// before it and its folder are synced (LevelDB does not sync its folder when it begins a new log file).
+// The `OrderedStore` implementation on LevelDB, and the layer where promises become callbacks. It enforces
+// three rules that LevelDB does not:
+// - No write follows a failed batch. LevelDB continues after a failed append, and later records may be
+//   unreadable.
+// - Only one batch is in progress, because concurrent batches have no defined order.
+// - A batch completes only after its directory is synced too, which LevelDB omits when it starts a new log
+//   file.
 //
-// History has a LevelDB of its own, in a folder within that of the rest. Its records come in the order of
-// their keys and never change, so LevelDB never has to merge them, as it would if each file had both. They
-// are durable before the rest of their batch is begun, and removed once the rest is durable that needs them
-// no more.
+// History has its own database in a subdirectory. Its records arrive in key order and never change, so on
+// their own LevelDB never has to merge them. They are durable before the rest of their batch is written, and
+// are deleted only after the batch that stops referring to them is durable.
 //
 // No LevelDB snapshot may be open while a key is overwritten or deleted (snapshot-gate.ts).
 
@@ -34,38 +36,38 @@ const databaseOptions = {
   keyEncoding: 'buffer',
   valueEncoding: 'buffer',
   compression: false,
-  // Of use only for tables beyond the first thousand: those are mapped, and their blocks read in place.
+  // The block cache matters only beyond the first thousand tables, which are memory-mapped and read in place.
   cacheSize: 8 * 1024 * 1024,
 } as const;
 
 /**
- * What LevelDB gathers in memory for one table, and reads from its log again after a crash. More of it means
- * fewer merges, of which history has none.
+ * The size of LevelDB's own memtable, which it replays from its log after a crash. A larger one means fewer
+ * merges, which history does not need.
  */
 const writeBufferBytes: Both<number> = { main: 8 * 1024 * 1024, history: 4 * 1024 * 1024 };
 
 const historyPrefix: HistoryPrefix = 'V/';
-/** After all keys of history. */
+/** The exclusive end of the history keys. */
 const historyEnd = 'V0';
-/** Of history, within the folder of the store. */
+/** The subdirectory of the history database. */
 const historyFolder = 'history';
 /** History is written in pieces of this size. */
 const pieceBytes = 1024 * 1024;
 
 /**
- * Tables that a store keeps open where descriptors are plenty, LevelDB's own default: 2 GB of them. Reading
- * one of the others opens it first.
+ * The number of tables that a store keeps open if descriptors are plentiful. This is LevelDB's default and
+ * covers 2 GB. Other tables are opened on demand.
  */
 export const storeFilesMax = 1_000;
 
 export interface LevelStoreOptions {
-  /** By default some of its own, with none held back. */
+  /** Defaults to a new instance without spare descriptors. */
   readonly descriptors?: Descriptors;
-  /** Tables that it keeps open. Default `storeFilesMax`. */
+  /** The number of tables to keep open. Default `storeFilesMax`. */
   readonly filesMax?: number;
 }
 
-/** The two databases of a store, or what belongs to each of them. */
+/** One value for each of a store's two databases. */
 interface Both<T> {
   readonly main: T;
   readonly history: T;
@@ -77,25 +79,24 @@ interface Opened extends Both<Database> {
   readonly needsRebuild: boolean;
 }
 
-/** Longest stretch of putting a batch together before other events are looked at. */
+/** The longest time spent building a batch before yielding to the event loop. */
 const sliceMs = 2;
 /**
- * Pause after each such stretch: nobody waits for most batches, and all members put theirs together at about
- * the same time, …
+ * The pause after each slice. Most batches are not awaited, and all members build theirs at about the same
+ * time.
  */
 const restMs = 6;
-/** … unless it takes so long that applying may have to wait for it. */
+/** After this long, pauses are skipped, because the apply loop may soon have to wait for the batch. */
 const hurryAfterMs = 1_000;
-/** Operations between two looks at the clock. */
+/** Operations between clock checks. */
 const lookAfter = 64;
 
-/** How often the size of an open store is measured: it walks the folder. */
+/** How often the size of an open store is measured, which requires listing its directory. */
 const measureIntervalMs = 5_000;
 
 /**
- * Opens the store in `directory`, making it if it is not there. While it is open no other process can open
- * it. Rejects with `IDENTITY` when another process has it open, `CORRUPT` when LevelDB finds damage, `DISK`
- * otherwise.
+ * Opens the store in `directory` exclusively, creating it if needed. Rejects with `IDENTITY` if another
+ * process has it open, `CORRUPT` for corruption, and `DISK` otherwise.
  */
 export async function openLevelStore(
   directory: string,
@@ -120,14 +121,14 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
   if (damage !== undefined) throw damaged(directory, damage, undefined);
   beginOpening(directory);
   try {
-    // First of all, so that its want tells of damage.
+    // Create the history directory first, so that its absence always indicates corruption.
     if (!existsSync(historyDirectory)) {
       await mkdir(historyDirectory, { recursive: true });
       await syncedFolder(directory, descriptors);
     }
     const maxOpenFiles = Math.ceil(filesMax / 2);
     const needsRebuild = !(await wasAlwaysGated(directory));
-    // It keeps other processes out of both.
+    // The main database's lock protects both databases.
     const main = await openDatabase(directory, maxOpenFiles, writeBufferBytes.main);
     let history: Database | undefined;
     try {
@@ -149,7 +150,7 @@ async function openDatabase(
   maxOpenFiles: number,
   writeBufferSize: number,
 ): Promise<Database> {
-  // Not before: it opens the folder by itself soon after it was made.
+  // Construct it only now, because a `Level` opens its directory automatically.
   const database: Database = new Level(directory, { ...databaseOptions, maxOpenFiles, writeBufferSize });
   await database.open();
   return database;
@@ -172,7 +173,7 @@ export class LevelStore implements OpenStore {
   private readonly descriptors: Descriptors;
   private readonly batches: Both<Batch> & { readonly removals: Batch };
   private writing = false;
-  /** Why nothing more may be written. */
+  /** The first write error. It fails all later writes. */
   private poison: KvorumError | undefined;
   private measuredBytes = 0;
   private readonly measuring: NodeJS.Timeout;
@@ -249,7 +250,7 @@ export class LevelStore implements OpenStore {
     return this.measuredBytes;
   }
 
-  /** Measures what `bytesOnDisk` says. */
+  /** Updates `bytesOnDisk`. */
   async measure(): Promise<void> {
     let bytes = 0;
     try {
@@ -257,13 +258,13 @@ export class LevelStore implements OpenStore {
         for (const name of await readdir(directory)) bytes += await sizeOf(join(directory, name));
       }
     } catch {
-      // The folder itself cannot be read: what was measured before stands, and the next write will tell.
+      // The directory is unreadable. Keep the last measurement; the next write will report the error.
       return;
     }
     this.measuredBytes = bytes;
   }
 
-  /** The lock on the folder is free afterwards. */
+  /** Closes both databases and releases the directory lock. */
   close(done: Done): void {
     clearInterval(this.measuring);
     const { main, history } = this.databases;
@@ -295,10 +296,10 @@ export class LevelStore implements OpenStore {
     return keys.map((key) => (isOfHistory(key) ? versions[nextVersion++] : others[nextOther++]));
   }
 
-  /** Put together in slices: it may be large. */
+  /** Builds the batch in time slices, because it may be large. */
   private async write(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
     const { main: batch, history: piece, removals } = this.batches;
-    // A try before this one may have ended half way.
+    // An earlier attempt may have stopped halfway.
     for (const each of [batch, piece, removals]) each.clear();
     let hasHistory = false;
     let overwritesHistory = false;
@@ -348,7 +349,7 @@ export class LevelStore implements OpenStore {
     }
   }
 
-  /** What fails for want of a descriptor is begun again, and nothing else. */
+  /** Retries only operations that fail because file descriptors are exhausted. */
   private async retried<T>(action: string, begin: () => Promise<T>): Promise<T> {
     try {
       return await begin();
@@ -382,7 +383,7 @@ function isOfHistory(key: ByteString): boolean {
   return key[0] === historyPrefix[0] && key[1] === historyPrefix[1];
 }
 
-/** The parts of a range by the database that has them, in the order in which they are read. */
+/** Splits a range by database, in read order. */
 function partsOf({
   start,
   end,
@@ -415,7 +416,7 @@ function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** LevelDB throws at once when it is closed already; callers hear of every failure in one way. */
+/** Converts a synchronous throw, as from a closed database, into a rejection. */
 function promised<T>(begin: () => Promise<T>): Promise<T> {
   try {
     return begin();
@@ -424,7 +425,10 @@ function promised<T>(begin: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Hands a promise's end to one of two callbacks. What they throw is not caught here and ends the process. */
+/**
+ * Passes a promise's outcome to one of two callbacks. An exception in a callback is not caught and ends the
+ * process.
+ */
 function settle<T>(
   promise: Promise<T>,
   resolved: (value: T) => void,

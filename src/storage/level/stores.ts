@@ -1,7 +1,7 @@
-// The stores of one data folder, each a LevelDB in a folder of its own: `db`, and `db-2`, `db-3` … for those
-// that snapshots brought. Must never leave a part of a store under its name: LevelDB opens what is left of a
-// half-removed store as if nothing had been in the rest, so a store is renamed before it is removed. The
-// names of folders are durable before anyone is told, because LevelDB syncs its own folder only.
+// Manages the LevelDB stores of a data directory: `db`, and `db-2`, `db-3` … for stores received as
+// snapshots. A store is renamed before it is removed, because LevelDB would open a half-removed store as if
+// the missing files had been empty. Directory entries are synced before an operation completes, because
+// LevelDB syncs only its own directory.
 
 import { existsSync } from 'node:fs';
 import { readdir, rename, rm } from 'node:fs/promises';
@@ -17,16 +17,16 @@ import { endOpening } from './opening-note.js';
 interface Opened {
   readonly name: string;
   readonly opening: Promise<LevelStore>;
-  /** Set once it is being closed; the folder is free when it ends. */
+  /** Set once closing starts. The directory is unlocked when it resolves. */
   closed: Promise<void> | undefined;
 }
 
 export interface LevelStoresOptions {
-  /** By default some of its own. Their owner closes them. */
+  /** Defaults to a new instance. The caller closes the one that it passes. */
   readonly descriptors?: Descriptors;
-  /** Tables that one store keeps open. Default `storeFilesMax`. */
+  /** The number of tables that each store keeps open. Default `storeFilesMax`. */
   readonly filesMax?: number;
-  /** The system's, unless a test wants failures. */
+  /** Tests replace this to inject failures. */
   readonly sync?: typeof syncFolder;
 }
 
@@ -35,7 +35,7 @@ const removedName = /^db(-[1-9]\d*)?\.removed$/;
 
 export class LevelStores implements Stores {
   private readonly dataDirectory: string;
-  /** Every store that was opened and whose folder is not free again. */
+  /** The stores that are opening, open or closing. */
   private readonly opened = new Set<Opened>();
   private readonly descriptors: Descriptors;
   private readonly filesMax: number;
@@ -50,7 +50,7 @@ export class LevelStores implements Stores {
   }
 
   open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
-    // One of the same name that is being closed still has the lock on the folder.
+    // A store of the same name that is still closing holds the directory lock.
     const closing = [...this.opened].filter((other) => other.name === name).map((other) => other.closed);
     const opened: Opened = { name, opening: this.openWhole(name, closing), closed: undefined };
     this.opened.add(opened);
@@ -77,7 +77,7 @@ export class LevelStores implements Stores {
     );
   }
 
-  /** Closes what a node that ended has left open, and waits for what is being closed. */
+  /** Closes the stores that a stopped node left open, and waits for those already closing. */
   async closeAll(): Promise<void> {
     for (const opened of [...this.opened]) {
       const store = await opened.opening.catch(() => undefined);
@@ -112,7 +112,7 @@ export class LevelStores implements Stores {
     name: string,
     closing: readonly (Promise<void> | undefined)[],
   ): Promise<LevelStore> {
-    // Whatever became of it: LevelDB says by itself if the folder is not free.
+    // Ignore close errors. LevelDB reports it if the directory is still locked.
     await Promise.allSettled(closing);
     const directory = join(this.dataDirectory, name);
     const isNew = !existsSync(directory);
@@ -129,7 +129,7 @@ export class LevelStores implements Stores {
   private async listAndClear(): Promise<string[]> {
     const list = (): Promise<string[]> => readdir(this.dataDirectory);
     const names = await this.descriptors.promised('list the stores', list);
-    // A removal that a crash cut short after its rename.
+    // Finish removals that a crash interrupted after the rename.
     for (const name of names) if (removedName.test(name)) await this.removeFolder(name);
     return names.filter((name) => storeName.test(name)).sort();
   }

@@ -6,12 +6,12 @@ import { open, type FileHandle } from 'node:fs/promises';
 import type { ByteString } from '../../base/bytes.js';
 import { crc32c, FieldReader, unmask } from './bytes.js';
 
-/** Two block handles, each an offset and a length, padded; then eight bytes that are the same in all tables. */
+/** Two padded block handles (offset and length), then an eight-byte magic number. */
 const footerBytes = 48;
 const magic = 0xdb47_7524_8b80_fb57n;
 /** After each block: whether it is compressed, and its checksum. */
 const trailerBytes = 5;
-/** Read in one go; checking so much takes about a millisecond. */
+/** Bytes per read. Verifying this much takes about a millisecond. */
 const runBytesMax = 262_144;
 /** After each key: the kind of the operation that wrote it, then its sequence number. */
 const keySuffixBytes = 8;
@@ -91,7 +91,7 @@ async function problemOfListed(
   return undefined;
 }
 
-/** Blocks that follow on each other, to be read in one go. */
+/** Adjacent blocks that are read together. */
 interface Run {
   readonly offset: number;
   bytes: number;
@@ -171,7 +171,7 @@ function isWithin({ offset, bytes }: Place, fileBytes: number): boolean {
   return offset + bytes + trailerBytes <= fileBytes - footerBytes;
 }
 
-/** A block with its trailer. */
+/** Verifies the checksum of a block, which includes its trailer. */
 function isRight(block: Buffer): boolean {
   const checked = block.length - trailerBytes + 1;
   return unmask(block.readUInt32LE(checked)) === crc32c(block.subarray(0, checked));

@@ -1,5 +1,5 @@
-// Reads the batches of one segment one after the other. Only reads; what it cannot verify it does not return.
-// Must never allocate by a length that is not within the file.
+// Reads and verifies the batches of one WAL segment in order. It never returns an unverified batch, and never
+// allocates by a length that exceeds the file.
 
 import { asBuffer } from '../../base/bytes.js';
 import type { DiskFile } from '../../base/env.js';
@@ -15,7 +15,7 @@ import {
   type Frame,
 } from './format.js';
 
-/** A batch whose every checksum, its number and its chain have been verified. */
+/** A batch whose checksums, sequence number and checksum chain have been verified. */
 export interface Batch {
   readonly offset: number;
   /** Where the next batch begins. */
@@ -36,16 +36,16 @@ export class SegmentBatches {
   /** Offset of the window in the file. */
   private windowStart = 0;
   /**
-   * Number and chain of the batch before; `undefined` at the start of the oldest segment, which tells them
-   * itself.
+   * The sequence number and chain of the previous batch. `undefined` at the start of the oldest segment,
+   * whose start frame supplies them.
    */
   private previous: { readonly sequence: number; readonly chain: number } | undefined;
-  /** Where the batch begins that `next` looks at. */
+  /** The offset of the batch that `next` reads. */
   offset: number;
 
   /**
-   * `firstOffset`: of the segment's first batch. `previous`: the last batch of the segment before, if there
-   * is one.
+   * `firstOffset` is the offset of the segment's first batch. `previous` is the last batch of the previous
+   * segment, if any.
    */
   constructor(file: DiskFile, seed: number, firstOffset: number, previous: Batch | undefined) {
     this.file = file;
@@ -56,7 +56,7 @@ export class SegmentBatches {
     this.previous = previous?.commit;
   }
 
-  /** The batch at `offset`; `undefined`, and `offset` stays, when there is none that is whole and valid. */
+  /** The batch at `offset`. Returns `undefined` without advancing if it is incomplete or invalid. */
   next(): Batch | undefined {
     const frames: Frame[] = [];
     let at = this.offset;
@@ -78,8 +78,8 @@ export class SegmentBatches {
   }
 
   /**
-   * Whether the frame carries the number of this batch; and a start frame stands where one must, and only
-   * there.
+   * Whether the frame has this batch's sequence number, and is a start frame exactly if it is first in the
+   * segment.
    */
   private belongs(frame: Frame, at: number): boolean {
     const isStart = frame.kind === frameKinds.segmentStart;
@@ -110,7 +110,7 @@ export class SegmentBatches {
     return decodeFrame(this.window, offset - this.windowStart, this.seed);
   }
 
-  /** Brings `length` bytes at `offset` into the window; false when the file does not reach that far. */
+  /** Loads `length` bytes at `offset` into the window. Returns false if the file is too short. */
   private load(offset: number, length: number): boolean {
     if (offset + length > this.size) return false;
     if (offset >= this.windowStart && offset + length <= this.windowStart + this.window.length) return true;

@@ -1,7 +1,6 @@
-// Builds the bytes of a batch: heads, small bodies and checksums in one buffer that is reused, large bodies
-// left where they are, so that an entry is copied at most once on its way to the disk. Must never change
-// bytes that were handed out before the next `begin`, because they are on their way to the file. The layout
-// is in format.ts.
+// Encodes WAL batches (see format.ts for the layout). Frame headers, small bodies and checksums go into one
+// reused buffer, and large bodies are referenced in place, so an entry is copied at most once. Returned bytes
+// must not change before the next `begin`, because they are being written.
 
 import { crc32 } from '../../base/crc32.js';
 import { asBuffer, toBytes } from '../../base/bytes.js';
@@ -19,24 +18,24 @@ import {
   type BatchCommit,
 } from './format.js';
 
-/** Bodies up to this are copied into the batch's buffer, larger ones are written from where they are. */
+/** Bodies up to this size are copied into the buffer. Larger ones are written in place. */
 const inlineBodyBytesMax = 4_096;
-/** The buffer grows with the largest batch; above this it is not kept for the next one. */
+/** The buffer grows to fit the largest batch, but is not reused above this size. */
 const bufferBytesKept = 16 * 1024 * 1024;
 
 export interface EncodedBatch {
-  /** To be written one after the other. They are views that stay valid until the next `begin`. */
+  /** The buffers to write, in order. They stay valid until the next `begin`. */
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
   readonly chain: number;
 }
 
-/** Builds the bytes of one batch after another in one buffer that it reuses. */
+/** Encodes successive batches into one reused buffer. */
 export class BatchEncoder {
   private buffer = Buffer.alloc(64 * 1024);
   /** Bytes of `buffer` in use. */
   private used = 0;
-  /** Bodies that are not in `buffer`, each with the position in `buffer` that it stands before. */
+  /** Bodies kept outside `buffer`, each with the position in `buffer` at which it belongs. */
   private external: { readonly at: number; readonly body: Uint8Array }[] = [];
   private externalBytes = 0;
   private crcs = Buffer.alloc(4 * 1024);
@@ -71,7 +70,7 @@ export class BatchEncoder {
     this.frame(frameKinds.segmentStart, 0, lastIndex, lastTerm, body);
   }
 
-  /** `commitIndex` in place of the hard state's own, which may be beyond the log. */
+  /** Writes `commitIndex` instead of the hard state's own, which may be beyond the end of the log. */
   hardState(hardState: HardState, commitIndex: LogIndex): void {
     const votedFor = hardState.votedFor;
     const body = toBytes(votedFor ?? '');

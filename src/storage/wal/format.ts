@@ -1,7 +1,7 @@
-// The bytes of the write-ahead log: segment headers and frames. Pure: knows neither files nor order of
-// operations, and must never read or allocate by a length it has not checked. All numbers are little-endian;
-// u64 stays below 2^53. Shape after etcd's WAL, hashicorp/raft-wal and LogCabin's SegmentedLog, which differ
-// in what they can tell apart after a crash; see ../README.md for the rule that this format serves.
+// The on-disk format of the write-ahead log: segment headers and frames. This file does no IO, and never
+// reads or allocates by an unchecked length. All numbers are little-endian; u64 stays below 2^53. The format
+// follows etcd's WAL, hashicorp/raft-wal and LogCabin's SegmentedLog, which differ in the failures that they
+// can distinguish after a crash. See ../README.md for the recovery rule that it supports.
 //
 // Segment file `0000000001.wal`: a header of 4,096 bytes, then batches of frames, then zeros up to its
 // capacity.
@@ -10,15 +10,15 @@
 //           +-------+---------+-----+---------+-------+----------+-----------------+--------------+--zeros
 //           | magic | version | crc | segment | nonce | capacity | u16 + clusterId | u16 + nodeId | .. 4096
 //           +-------+---------+-----+---------+-------+----------+-----------------+--------------+--zeros
-//           crc: of all 4,096 bytes, itself taken as zero. Synced before the file gets its name.
+//           crc covers all 4,096 bytes, with itself as zero. The header is synced before the file is renamed.
 //
 //   frame   0     4        8      9        10     12         16      24     32
 //           +-----+--------+------+--------+------+----------+-------+------+--------+--zeros up to a
 //           | crc | length | kind | detail | zero | sequence | index | term | body   |  multiple of 8
 //           +-----+--------+------+--------+------+----------+-------+------+--------+--
-//           crc: of everything after it up to the end of the body, seeded with the segment's nonce and
-//           number, so that no frame of another file can pass. length: of the body. sequence: low half of
-//           the number of the batch.
+//           crc covers everything after it through the body. It is seeded with the segment's nonce and
+//           number, so no frame from another file is valid. length is that of the body. sequence is the low
+//           half of the batch's sequence number.
 //
 //   kind            index                  term           detail        body
 //   segmentStart    last index before      its term       0             u64 sequence, u64 baseIndex,
@@ -30,19 +30,19 @@
 //   commit          last index of the log  its term       1: sealed     u64 sequence, u64 commitIndex,
 //                                                                       u32 bytes of the batch, u32 chain
 //
-// A batch is any number of frames and one commit frame; without a valid commit frame none of it counts. chain
-// is the CRC of the CRCs of the batch's frames, seeded with the previous batch's chain. The first batch of a
-// segment begins with segmentStart and hardState. The last one of a finished segment is only a commit frame
-// that says `sealed`.
+// A batch is any number of frames followed by a commit frame; without a valid one, the whole batch is void.
+// chain is the CRC of the batch's frame CRCs, seeded with the previous batch's chain. The first batch of a
+// segment starts with segmentStart and hardState. The last batch of a sealed segment is a single commit frame
+// with the `sealed` flag.
 
 import { crc32 } from '../../base/crc32.js';
 import { assert } from '../../base/assert.js';
 import { toBytes } from '../../base/bytes.js';
 import type { EntryKind, HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';
 
-/** Raised when the meaning of bytes changes. A newer one is refused. */
+/** Increment this when the meaning of any bytes changes. A newer version is rejected. */
 const walFormatVersion = 1;
-/** A block of its own, so that no later write touches a sector that holds it. */
+/** The header has its own block, so no later write touches its sectors. */
 export const segmentHeaderBytes = 4_096;
 export const frameHeadBytes = 32;
 export const commitBodyBytes = 24;
@@ -66,13 +66,12 @@ export const entryKindCodes: Readonly<Record<EntryKind, number>> = { command: 1,
 const entryKinds: readonly (EntryKind | undefined)[] = [undefined, 'command', 'noop', 'configuration'];
 
 export interface SegmentHeader {
-  /** From 1, one more with each segment of the log. */
+  /** Segments are numbered consecutively from 1. */
   readonly segmentNumber: number;
   /** 8 random bytes. */
   readonly nonce: Uint8Array;
   /**
-   * The length to which the file was filled with zeros. It is never shorter, and longer only by one large
-   * batch.
+   * The preallocated length. The file is never shorter, and is longer only if it holds one oversized batch.
    */
   readonly capacityBytes: number;
   readonly clusterId: string;
@@ -102,7 +101,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes;
 }
 
-/** The header, or what is wrong with it in words. */
+/** Returns the header, or a description of what is wrong with it. */
 export function decodeSegmentHeader(given: Uint8Array): SegmentHeader | string {
   if (given.length < segmentHeaderBytes)
     return `the file ends after ${given.length} bytes, inside its header`;
@@ -127,8 +126,8 @@ export function decodeSegmentHeader(given: Uint8Array): SegmentHeader | string {
 }
 
 /**
- * Whether the header is of a newer format, rather than damaged: every format keeps the length and the place
- * of magic, version and checksum.
+ * Distinguishes a newer format from corruption. Every format keeps the header length and the offsets of
+ * magic, version and checksum.
  */
 export function hasNewerFormat(header: Uint8Array): boolean {
   const bytes = Buffer.from(header);
@@ -140,14 +139,14 @@ export function hasNewerFormat(header: Uint8Array): boolean {
   );
 }
 
-/** Over the header with 0 in the place of the checksum. */
+/** The checksum covers the header with the checksum field set to 0. */
 function hasHeaderChecksum(header: Buffer): boolean {
   const bytes = Buffer.from(header);
   bytes.writeUInt32LE(0, 12);
   return crc32(bytes) === header.readUInt32LE(12);
 }
 
-/** What every frame's CRC in a segment begins with. */
+/** The CRC seed of every frame in a segment. */
 export function segmentSeed(header: SegmentHeader): number {
   const bytes = Buffer.alloc(16);
   bytes.set(header.nonce, 0);
@@ -155,7 +154,7 @@ export function segmentSeed(header: SegmentHeader): number {
   return crc32(bytes);
 }
 
-/** Bytes of a frame with a body of `bodyBytes`, head and padding included. */
+/** The size of a frame with a body of `bodyBytes`, including header and padding. */
 export function frameBytes(bodyBytes: number): number {
   return frameHeadBytes + Math.ceil(bodyBytes / 8) * 8;
 }
@@ -171,16 +170,21 @@ export interface Frame {
   readonly term: Term;
   /** A view into the bytes that were decoded. */
   readonly body: Buffer;
-  /** With head and padding. */
+  /** The frame's size, including header and padding. */
   readonly bytes: number;
 }
 
-/** What the length field at `at` claims the whole frame takes: to be checked against what there is. */
+/**
+ * The frame size according to the unverified length field at `at`. The caller must check it against the
+ * available bytes.
+ */
 export function claimedFrameBytes(window: Buffer, at: number): number {
   return frameBytes(window.readUInt32LE(at + 4));
 }
 
-/** The frame at `at`, or `undefined` when it is not whole and valid. `window` holds at least its head. */
+/**
+ * The frame at `at`, or `undefined` if it is incomplete or invalid. `window` must hold at least its header.
+ */
 export function decodeFrame(window: Buffer, at: number, seed: number): Frame | undefined {
   const length = window.readUInt32LE(at + 4);
   const bytes = frameBytes(length);
@@ -230,15 +234,15 @@ export function hardStateOf(frame: Frame): HardState {
 export interface SegmentStart {
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
-  /** Number of the batch that the frame begins. */
+  /** The sequence number of the batch that this frame starts. */
   readonly sequence: number;
   readonly baseIndex: LogIndex;
   readonly baseTerm: Term;
-  /** Chain before that batch. */
+  /** The checksum chain before that batch. */
   readonly chain: number;
 }
 
-/** The contents of a `segmentStart` frame, `undefined` if its body has not the right length. */
+/** Decodes a `segmentStart` frame. Returns `undefined` if its body has the wrong length. */
 export function segmentStartOf(frame: Frame): SegmentStart | undefined {
   if (frame.body.length !== startBodyBytes) return undefined;
   return {
@@ -261,12 +265,12 @@ export interface BatchCommit {
 
 export interface DecodedCommit extends BatchCommit {
   readonly sequence: number;
-  /** Of the frames before the commit frame. */
+  /** The size of the frames before the commit frame. */
   readonly batchBytes: number;
   readonly chain: number;
 }
 
-/** The contents of a `commit` frame, `undefined` if its body has not the right length. */
+/** Decodes a `commit` frame. Returns `undefined` if its body has the wrong length. */
 export function commitOf(frame: Frame): DecodedCommit | undefined {
   if (frame.body.length !== commitBodyBytes) return undefined;
   return {
@@ -280,7 +284,7 @@ export function commitOf(frame: Frame): DecodedCommit | undefined {
   };
 }
 
-/** The chain after a batch with these CRCs of frames (4 bytes each), the commit frame's not included. */
+/** Extends the checksum chain with a batch's frame CRCs (4 bytes each), excluding the commit frame. */
 export function nextChain(chain: number, frameCrcs: Uint8Array): number {
   return crc32(frameCrcs, chain);
 }

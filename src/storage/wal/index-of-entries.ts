@@ -1,11 +1,10 @@
-// What is known in memory of the log on disk: its ends, its terms, and a sparse index from entries to places
-// in segments. Holds no payload. Used both while recovering, which must report nonsense in the file, and
-// while running, which must never produce any; so each change has a function that says in words what would be
-// wrong with it.
+// The in-memory index of the WAL: its bounds, its terms, and a sparse map from entries to segment offsets. It
+// holds no payloads. Recovery must report an invalid file and a running node must never write one, so both
+// validate each change with a method that describes what would be wrong.
 //
-// A mark says where one entry's frame begins. Between two marks the live entries lie in one segment in
-// ascending order, and every entry written right after a truncation or a segment start has a mark. Walking
-// from a mark up to the index of the next one therefore never meets a dead entry: those have that index or a
+// A mark is the offset of one entry's frame. Between two marks, the live entries lie in one segment in
+// ascending order, and the first entry after a truncation or segment start always has a mark. A walk from one
+// mark up to the next mark's index therefore never meets a truncated entry, since those have that index or a
 // higher one.
 
 import type { LogIndex, Term, TermRun } from '../../raft/types.js';
@@ -14,11 +13,9 @@ export interface Mark {
   readonly index: LogIndex;
   /** Number of the segment. */
   readonly segment: number;
-  /** Of the entry's frame in the segment's file. */
+  /** The offset of the entry's frame in the segment file. */
   readonly offset: number;
-  /**
-   * Payload, and 64 bytes of overhead for each entry, from this mark up to the next; dead entries count too.
-   */
+  /** Payload bytes plus 64 bytes per entry, from this mark to the next, including truncated entries. */
   entryBytes: number;
 }
 
@@ -34,16 +31,16 @@ export class WalIndex {
   lastIndex: LogIndex;
   /** Term of `lastIndex`; 0 when it is not known (below the oldest segment that still exists). */
   lastTerm: Term;
-  /** Terms and places are known from here on. */
+  /** The first index whose term and position are known. */
   private firstKnown: LogIndex;
   /** Ascending; covers firstKnown .. lastIndex. */
   private runs: TermRun[] = [];
   /** Ascending by index. Empty when no entry is known. */
   private marks: Mark[] = [];
-  /** The next entry gets a mark, wherever it is. */
+  /** Forces a mark on the next entry. */
   private markNext = true;
 
-  /** An index of a log of which nothing after `lastIndex` is known yet. */
+  /** Creates an index that knows no entries yet. The next entry is `lastIndex + 1`. */
   constructor(lastIndex: LogIndex, lastTerm: Term, baseIndex: LogIndex, baseTerm: Term) {
     this.baseIndex = baseIndex;
     this.baseTerm = baseTerm;
@@ -56,7 +53,7 @@ export class WalIndex {
     return this.runs;
   }
 
-  /** The term of an entry; `undefined` outside of what is known. */
+  /** The term of an entry, or `undefined` if it is unknown. */
   termAt(index: LogIndex): Term | undefined {
     if (index === this.baseIndex) return this.baseTerm;
     if (index > this.lastIndex) return undefined;
@@ -98,8 +95,8 @@ export class WalIndex {
     while ((this.marks.at(-1)?.index ?? 0) >= index) this.marks.pop();
     this.markNext = true;
     this.lastIndex = index - 1;
-    // Before the oldest segment that still exists: the terms there are not known, but the entries from here
-    // on will be.
+    // The truncation may reach below the oldest remaining segment. Earlier terms are unknown, but entries
+    // from here on will be known.
     this.firstKnown = Math.min(this.firstKnown, index);
     this.lastTerm = this.runs.at(-1)?.term ?? (this.lastIndex === this.baseIndex ? this.baseTerm : 0);
   }
@@ -113,14 +110,18 @@ export class WalIndex {
     return undefined;
   }
 
-  /** The log begins after `index`, which has `term`. What is known below is kept until `forgetBelowBase`. */
+  /**
+   * Records that the log starts after `index`, which has `term`. Earlier entries stay indexed until
+   * `forgetBelowBase`.
+   */
   recordBase(index: LogIndex, term: Term): void {
     this.baseIndex = index;
     this.baseTerm = term;
   }
 
   /**
-   * Drops what is known below the base. Says what is wrong when the base and the known entries do not meet.
+   * Drops the entries at or below the base. Describes the problem if the base and the known entries are not
+   * contiguous.
    */
   forgetBelowBase(): string | undefined {
     const base = this.baseIndex;

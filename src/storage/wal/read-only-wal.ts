@@ -1,4 +1,4 @@
-// The log of a node that does not run, read to its end and left as it is.
+// Reads the WAL of a stopped node without changing it.
 
 import type { HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';
 import { readOnlyDisk } from '../disk/read-only-disk.js';
@@ -10,14 +10,13 @@ export interface ReadOnlyWal {
   readonly baseIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
-  /** Entries from this one on, at least one if there is any, of about so many bytes. Throws as `openWal`. */
+  /**
+   * Reads about `bytesMax` of entries from `index` on, and at least one if any exists. Throws like `openWal`.
+   */
   entriesFrom(index: LogIndex, bytesMax: number): readonly LogEntry[];
 }
 
-/**
- * What a crash has left of the last write is passed over. Throws `CORRUPT`, `IDENTITY` or `DISK`, as
- * `openWal` does.
- */
+/** Opens the WAL and ignores a torn last write. Throws `CORRUPT`, `IDENTITY` or `DISK`, like `openWal`. */
 export function openReadOnlyWal(options: RecoverOptions): ReadOnlyWal {
   const disk = readOnlyDisk(options.disk);
   const { index, hardState, sealed, active, ready } = recoverLog({ ...options, disk });

@@ -1,8 +1,7 @@
-// Reads entries back from their segments, from the marks of the index. The walk is the same for the
-// synchronous read while a node opens and for the asynchronous ones later; between two pieces of an
-// asynchronous one the log may have been truncated, so the walk asks the index anew for each entry, and can
-// be limited from outside. Must never return an entry that is not part of the log any more, nor one whose
-// checksum is wrong.
+// Reads entries from WAL segments, starting at the index's marks. Synchronous reads at startup and later
+// asynchronous reads share one walk. The log may be truncated during an asynchronous read, so the walk
+// consults the index for each entry and can be cut short. It never returns a truncated entry or one with a
+// bad checksum.
 
 import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile } from '../../base/env.js';
@@ -30,7 +29,7 @@ type ReadDone = (error: Error | undefined, entries: readonly LogEntry[]) => void
 
 const windowBytes = 256 * 1024;
 
-/** Bytes that a walk needs before it can go on. */
+/** The file range that a walk needs next. */
 interface Needed {
   readonly segment: ReadableSegment;
   readonly offset: number;
@@ -47,7 +46,7 @@ class EntryWalk {
   private bytesLeft: number;
   private mark: Mark | undefined;
   private segment: ReadableSegment | undefined;
-  /** Of the next frame, in the file of the mark's segment. */
+  /** The offset of the next frame in the mark's segment. */
   private offset = 0;
   private window: Buffer = Buffer.alloc(0);
   private windowStart = 0;
@@ -60,15 +59,15 @@ class EntryWalk {
     this.bytesLeft = request.bytesMax;
   }
 
-  /** Entries above `index` are dead or dying: they must not be returned. */
+  /** Excludes entries above `index`, which are being truncated. */
   limitTo(index: LogIndex): void {
     this.lastIndex = Math.min(this.lastIndex, index);
     while ((this.entries.at(-1)?.index ?? 0) > index) this.entries.pop();
   }
 
   /**
-   * Goes on as far as the window reaches. Returns what to read next, or `undefined` at the end. Throws
-   * `CORRUPT`.
+   * Decodes as much of the window as possible. Returns the range to read next, or `undefined` at the end.
+   * Throws `CORRUPT`.
    */
   advance(): Needed | undefined {
     while (this.bytesLeft > 0) {
@@ -99,7 +98,7 @@ class EntryWalk {
     this.windowStart = needed.offset;
   }
 
-  /** Moves to the mark that `wanted` is to be reached from, if it is not the one that the walk came from. */
+  /** Seeks to the mark for `wanted`, unless the walk already started from it. */
   private findMark(wanted: LogIndex): boolean {
     const mark = this.index.markFor(wanted);
     if (mark === undefined) return false;
@@ -138,7 +137,10 @@ class ReadFile {
     this.disk = disk;
   }
 
-  /** The file to read from, and how much: never more than there is. Throws `CORRUPT` when it is too short. */
+  /**
+   * Returns the file and the length to read, capped at the file's end. Throws `CORRUPT` if the file is too
+   * short.
+   */
   open(needed: Needed): { file: DiskFile; length: number } {
     const { segment, offset } = needed;
     if (segment.path !== this.path) {
@@ -158,7 +160,7 @@ class ReadFile {
   }
 }
 
-/** Reads while a node opens. Throws `CORRUPT` or what the disk throws. */
+/** Reads entries synchronously at startup. Throws `CORRUPT` or a disk error. */
 export function readEntriesSync(
   disk: Disk,
   index: WalIndex,
@@ -178,7 +180,7 @@ export function readEntriesSync(
   return walk.entries;
 }
 
-/** One asynchronous read. Opens the files that it needs itself, so that nobody closes them under it. */
+/** One asynchronous read. It opens its own files, so other code cannot close them during the read. */
 export class EntryReader {
   private readonly index: WalIndex;
   private readonly request: EntriesRequest;
@@ -194,12 +196,12 @@ export class EntryReader {
     this.done = done;
   }
 
-  /** The log was cut after `index`. */
+  /** Called when the log is truncated after `index`. */
   limitTo(index: LogIndex): void {
     this.walk.limitTo(index);
   }
 
-  /** Begins, or goes on after a piece was read. Calls `done` at once when nothing is left to read. */
+  /** Starts or continues the read. Calls `done` synchronously if nothing is left to read. */
   advance(): void {
     let error: Error | undefined;
     try {
@@ -230,7 +232,7 @@ export class EntryReader {
 
   private finish(error: Error | undefined): void {
     this.source.close();
-    // A file that was removed or used again while it was read is no fault: its entries are below the base.
+    // A segment removed or recycled during the read is not an error: its entries are below the base.
     const isGone = this.request.firstIndex <= this.index.baseIndex;
     if (error === undefined || isGone) this.done(undefined, isGone ? [] : this.walk.entries);
     else this.done(error, []);

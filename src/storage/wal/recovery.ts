@@ -1,12 +1,12 @@
-// Reads a log from the disk when a node starts and decides what it holds. Synchronous, changes nothing before
-// the whole log has been judged, and must never throw anything but KvorumError, allocate by an unchecked
-// length, or drop a batch that had been synced.
+// Recovers the WAL at startup. Recovery is synchronous and changes nothing until the whole log is verified.
+// It throws only KvorumError, never allocates by an unchecked length, and never drops a synced batch.
 //
-// The rule (../README.md). Only one batch is ever written and not yet synced. So at the
-// first batch S that is not whole and valid: if any commit frame of a later batch than S exists, S had been
-// synced, and the log is damaged: CORRUPT. Otherwise S is what a crash left of the last write: it is cut off,
-// zeroed and synced. What was read may only be in the page cache, after a killed process or a failed sync: so
-// the last batch is written once more and synced before anybody relies on it.
+// The recovery rule (../README.md) relies on at most one batch being unsynced at a time. Let S be the first
+// incomplete or invalid batch. If the commit frame of any later batch exists, S had been synced and the log
+// is CORRUPT. Otherwise S is a torn write, which is zeroed and synced.
+//
+// After a killed process or a failed sync, the data read may exist only in the page cache, so the last batch
+// is rewritten and synced before the node relies on it.
 
 import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile, Report } from '../../base/env.js';
@@ -42,24 +42,24 @@ import {
 } from './segments.js';
 import { removeSpares } from './spares.js';
 
-/** What a crash left of the last write, and was cut off. */
+/** A torn last write that recovery truncated. */
 export interface TornTail {
   readonly file: string;
   readonly fromOffset: number;
-  /** Up to the last byte that was not zero. */
+  /** The length through the last non-zero byte. */
   readonly bytes: number;
 }
 
 export interface RecoverOptions extends SegmentOptions {
   readonly report: Report<StorageEvent>;
-  /** The store has applied up to here, so the log must reach it. */
+  /** The store's applied index, which the log must reach. */
   readonly appliedIndexFloor: LogIndex;
 }
 
 export interface ScannedLog {
   readonly index: WalIndex;
   readonly hardState: HardState;
-  /** Entries with a configuration, but for entry 1. */
+  /** The configuration entries, except entry 1. */
   readonly configurations: readonly LogEntry[];
   /** Number and chain of the last batch. */
   readonly sequence: number;
@@ -67,10 +67,10 @@ export interface ScannedLog {
   /** The last batch held nothing but its commit frame. */
   readonly lastBatchEmpty: boolean;
   readonly sealed: SealedSegment[];
-  /** Where the next batch goes. `offset` is the end of the header when the segment holds none yet. */
+  /** The segment and offset for the next batch. In an empty segment, `offset` is the end of the header. */
   readonly active: Segment;
   readonly offset: number;
-  /** Prepared and unused, after the active one. */
+  /** Preallocated, unused segments after the active one. */
   readonly ready: Segment[];
   readonly tornTail: TornTail | undefined;
 }
@@ -98,7 +98,7 @@ export function recoverLog(options: RecoverOptions): ScannedLog {
   }
 }
 
-/** The `CORRUPT` error: what is wrong, in which file, from which offset. */
+/** The `CORRUPT` error for a WAL file and offset. */
 export function corruptLog(file: string, offset: number, problem: string, newerFormat = false): KvorumError {
   const state = newerFormat ? 'cannot be read' : 'is damaged';
   const message = `the log ${state} in ${file} at offset ${offset}: ${problem}`;
@@ -149,7 +149,9 @@ class Recovery {
     this.files.clear();
   }
 
-  /** A log may have more segments than a process may have files: only that of the last batch is needed. */
+  /**
+   * A log may have more segments than the descriptor limit allows, and only the last batch's file is needed.
+   */
   private closeAllBut(kept: DiskFile): void {
     for (const file of this.files) {
       if (file === kept) continue;
@@ -158,7 +160,7 @@ class Recovery {
     }
   }
 
-  /** Opens a segment and takes in its batches, or, after the end of the log, checks that it holds none. */
+  /** Opens a segment and replays its batches or, past the end of the log, checks that it has none. */
   private readSegment(segmentNumber: number): void {
     const segment = this.openSegment(segmentNumber);
     if (this.active !== undefined) {
@@ -215,9 +217,7 @@ class Recovery {
     };
   }
 
-  /**
-   * Looks through what follows the last valid batch: only zeros, or the remains of one write, may be there.
-   */
+  /** Checks that only zeros or one torn write follow the last valid batch. */
   private readTail(segment: Segment, from: number): void {
     const lastSequence = this.lastBatch?.batch.commit.sequence ?? 0;
     const { laterCommit, end } = readTail(segment, from, lastSequence + 1);
@@ -311,7 +311,7 @@ class Recovery {
     return `the segment says that the one before ends with ${start.lastIndex}, ${found}`;
   }
 
-  /** Everything has been read: the last checks, and only then the repair. */
+  /** Runs the final checks, and only then repairs the log. */
   private conclude(active: Segment): ScannedLog {
     const index = this.index;
     const last = this.lastBatch;
@@ -385,8 +385,8 @@ const tailChunkBytes = 1024 * 1024;
 const zeroChunk = Buffer.alloc(tailChunkBytes + commitFrameBytes);
 
 /**
- * Reads a segment from `from` to its end: where its last byte that is not zero ends (`from` if there is
- * none), and where a valid commit frame of a batch after `sequence` stands, if one does.
+ * Scans a segment from `from` to its end. Returns the end of its last non-zero byte (`from` if there is none)
+ * and the offset of any valid commit frame of a batch after `sequence`.
  */
 function readTail(
   segment: Segment,

@@ -1,21 +1,20 @@
-// The finished segments of the log, oldest first, and their removal once the log begins after them: a file
-// becomes a spare, or is deleted. Must never leave a gap: one name is removed and its folder synced before
-// the next, so that a crash keeps a contiguous rest.
+// Tracks the sealed WAL segments, oldest first, and deletes or recycles those below the log's base. Each
+// removal is synced before the next starts, so a crash never leaves a gap.
 
 import type { Disk, Done } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
 import { diskFailure, type SegmentPool } from './segments.js';
 import { sparePath } from './spares.js';
 
-/** A finished segment. */
+/** A segment that is no longer written to. */
 export interface SealedSegment {
   readonly number: number;
   readonly path: string;
   readonly bytes: number;
-  /** With the zeros behind its last batch. */
+  /** The file size, including the zeros after the last batch. */
   readonly fileBytes: number;
   readonly seed: number;
-  /** Last index of the log when the segment was finished. */
+  /** The last index of the log when the segment was sealed. */
   readonly lastIndex: LogIndex;
 }
 
@@ -27,7 +26,7 @@ export class SealedSegments {
   /** Ascending numbers without gaps. */
   private readonly segments: SealedSegment[];
   private sumBytes: number;
-  /** What holds nothing above this is to be removed. Durable; never goes back. */
+  /** The durable base index. Segments with no entry above it are removed. Never decreases. */
   private baseIndex: LogIndex = 0;
   /** A removal is under way. */
   private dropping = false;
@@ -65,9 +64,8 @@ export class SealedSegments {
   }
 
   /**
-   * Removes, in the background, the segments that hold nothing above `baseIndex`, a base that is durable. The
-   * newest one always stays: the segment after it may not hold a batch yet, and then this one has the only
-   * hard state.
+   * Removes, in the background, the segments with no entry above `baseIndex`, which must be durable. The
+   * newest sealed segment always stays: its successor may still be empty, so it may hold the only hard state.
    */
   dropUpTo(baseIndex: LogIndex): void {
     this.baseIndex = Math.max(this.baseIndex, baseIndex);
@@ -99,8 +97,8 @@ export class SealedSegments {
   }
 
   /**
-   * The base that as many segments as fit into `bytesMax` can be removed for, oldest first; `undefined` when
-   * not even the oldest one fits.
+   * The base index that frees the oldest segments totalling at most `bytesMax`, or `undefined` if even the
+   * oldest is larger.
    */
   throughFor(bytesMax: number): LogIndex | undefined {
     let through: LogIndex | undefined;
@@ -108,13 +106,13 @@ export class SealedSegments {
     for (const segment of this.segments.slice(0, -1)) {
       bytes += segment.bytes;
       if (bytes > bytesMax) break;
-      // A later segment may end lower: the log was cut in it.
+      // A later segment may end at a lower index if the log was truncated in it.
       through = Math.max(through ?? 0, segment.lastIndex);
     }
     return through;
   }
 
-  /** Removes no more; `done` comes, perhaps at once, when no removal is under way. */
+  /** Stops removing segments. Calls `done`, possibly synchronously, once no removal is in progress. */
   stop(done: () => void): void {
     this.stopped = true;
     if (this.dropping) this.stopDone = done;

@@ -1,8 +1,10 @@
-// The files of the log: their names, their headers, and the pool of segments prepared ahead. A segment gets
-// its final name only when its zeros and its header are synced, so a file with such a name that is short or
-// has a bad header is damaged, never half made. Two segments are kept ready: with no space left on the disk
-// the log can still go on, and a node can still start (tikv/raft-engine#344). A segment is made of a spare
-// (spares.ts) where there is one, by the same steps. Must never hold up the log while a ready segment exists.
+// Names and creates WAL segment files, and keeps a pool of preallocated ones. A segment gets its final name
+// only after its zeros and header are synced, so a short file or bad header under such a name is corruption,
+// never an interrupted creation.
+//
+// Two segments are kept ready, so the log can continue and a node can start on a full disk
+// (tikv/raft-engine#344). A spare (spares.ts) is recycled where possible, by the same steps. The log never
+// waits while a ready segment exists.
 
 import { defined } from '../../base/assert.js';
 import type {
@@ -32,10 +34,10 @@ export interface Segment {
   readonly capacityBytes: number;
 }
 
-/** Where segments are and what is in their headers. */
+/** The location of the segments and the contents of their headers. */
 export interface SegmentOptions {
   readonly disk: Disk;
-  /** Folder of the log, relative to the data folder, one level deep. */
+  /** The WAL directory, a direct child of the data directory and relative to it. */
   readonly directory: string;
   readonly entropy: Entropy;
   readonly clusterId: string;
@@ -48,7 +50,7 @@ export interface SegmentOptions {
 const readySegments = 2;
 const retryMs = 1_000;
 const firstSegmentBytes = 4 * 1024 * 1024;
-/** A file under this name is being made; it is removed when the log opens. */
+/** The temporary name of a segment being created. It is removed when the log opens. */
 const unfinishedName = 'unfinished.tmp';
 
 /**
@@ -67,7 +69,7 @@ export function unfinishedPath(directory: string): string {
   return `${directory}/${unfinishedName}`;
 }
 
-/** Numbers of the segments in a folder, ascending. Other files are not looked at. */
+/** The segment numbers in a directory, ascending. Other files are ignored. */
 export function listSegments(disk: Disk, directory: string): number[] {
   return disk
     .listSync(directory)
@@ -100,33 +102,33 @@ export interface PoolOptions extends SegmentOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly report: Report<StorageEvent>;
-  /** Segments that were cut off and wait to be used again, at most. */
+  /** The maximum number of old segments kept for recycling. */
   readonly spareSegmentsMax: number;
-  /** A segment can be taken now, or it turned out that there is no room for one. */
+  /** Called when a segment becomes ready or the disk turns out to be full. */
   readonly onChange: () => void;
   /**
-   * A segment could not be made for another reason than a full disk, or a spare could not be removed. The
-   * pool has stopped.
+   * Called when creating a segment fails for a reason other than a full disk, or removing a spare fails. The
+   * pool has then stopped.
    */
   readonly onFailure: (error: Error) => void;
 }
 
-/** Makes segments ahead, one at a time, in the background. */
+/** Preallocates segments in the background, one at a time. */
 export class SegmentPool {
   private readonly options: PoolOptions;
   /** Ascending by number, without gaps. */
   private readonly ready: Segment[];
-  /** Number of the next segment to make: one above the last ready, or the last in use. */
+  /** The number of the next segment to create: one above the last ready or active one. */
   private nextNumber: number;
-  /** A segment is being made. */
+  /** A segment is being created. */
   private making = false;
   private stopped = false;
   private retryTimer: TimerHandle | undefined;
   private closeDone: (() => void) | undefined;
-  /** The last try to make a segment found the disk full. */
+  /** The last attempt to create a segment found the disk full. */
   private diskFull = false;
   private readonly spares: Spares;
-  /** Others need the room that spares would take. */
+  /** Disk space is low, so spares should not occupy it. */
   private isRoomScarce = false;
 
   constructor(options: PoolOptions, ready: readonly Segment[], nextNumber: number) {
@@ -140,7 +142,7 @@ export class SegmentPool {
     this.spares = new Spares({ ...options, onFailure });
   }
 
-  /** There is no room on the disk for the segments that should be ready. */
+  /** Whether a full disk prevents preallocating segments. */
   get isShortOfSpace(): boolean {
     return this.diskFull;
   }
@@ -153,34 +155,34 @@ export class SegmentPool {
     return this.spares.fileCount * this.options.segmentBytes;
   }
 
-  /** Whether a file of this length that the log has cut off is to become a spare. */
+  /** Whether a removed segment of this size should be kept as a spare. */
   wantsSpare(fileBytes: number): boolean {
     return fileBytes === this.options.segmentBytes && this.spares.count < this.sparesWanted;
   }
 
-  /** Takes a file whose name as a spare is durable. */
+  /** Adds a spare whose rename is already durable. */
   addSpare(path: string): void {
     this.spares.add(path);
-    // A spare needs no room, so there is nothing to wait for.
+    // Recycling a spare needs no free space, so retry at once.
     if (this.retryTimer !== undefined) this.options.timers.clear(this.retryTimer);
     this.retryTimer = undefined;
     this.fill();
   }
 
-  /** While room is scarce, no spare is kept that would have to wait for its use. */
+  /** While disk space is low, keeps only the spares that can be used immediately. */
   noteRoom(isScarce: boolean): void {
     this.isRoomScarce = isScarce;
     this.spares.keepOnly(this.sparesWanted);
   }
 
-  /** The next segment, if it is ready; `onChange` tells when it is. */
+  /** The next segment, if one is ready. Otherwise `onChange` is called when it is. */
   take(): Segment | undefined {
     const segment = this.ready.shift();
     this.fill();
     return segment;
   }
 
-  /** Makes segments until enough are ready. */
+  /** Creates segments until enough are ready. */
   fill(): void {
     if (this.stopped || this.making || this.retryTimer !== undefined) return;
     if (this.ready.length >= readySegments) return;
@@ -194,7 +196,7 @@ export class SegmentPool {
   }
 
   /**
-   * Stops making segments and removes the spares. `done` comes when no file operation is under way and all
+   * Stops preallocating and removes the spares. Calls `done` once all file operations have ended and all
    * files are closed.
    */
   close(done: () => void): void {
@@ -204,7 +206,7 @@ export class SegmentPool {
     if (!this.making) this.options.timers.defer(() => this.closeReady());
   }
 
-  /** One that becomes a ready segment at once is always wanted: on a full disk there may be no other. */
+  /** A spare that can become a ready segment at once is always kept, since a full disk may allow no other. */
   private get sparesWanted(): number {
     return Math.max(this.isRoomScarce ? 0 : this.options.spareSegmentsMax, readySegments - this.ready.length);
   }
@@ -235,7 +237,8 @@ export class SegmentPool {
       this.options.onFailure(error);
       return;
     }
-    // One came meanwhile; or the file system needs room to overwrite, and has that of the spare that failed.
+    // Either a spare has arrived, or the file system needs space to overwrite and has gained that of the
+    // failed spare.
     if (this.spares.count > 0) {
       this.fill();
       return;
@@ -251,7 +254,7 @@ export class SegmentPool {
     this.options.onChange();
   }
 
-  /** Zeros, header, sync, name, sync of the folder: only then is it a segment. */
+  /** Creates a segment: writes zeros and the header, syncs, renames, and syncs the directory. */
   private make(done: (error: Error | undefined, segment: Segment | undefined) => void): void {
     const { disk, directory } = this.options;
     const header = newSegmentHeader(this.options, this.nextNumber);
@@ -266,7 +269,8 @@ export class SegmentPool {
         next(error);
       });
     };
-    // Recovery tells a torn write by what is not zero behind the last batch: a new nonce is not enough.
+    // Recovery detects a torn write by non-zero bytes after the last batch, so a new nonce alone is not
+    // enough.
     const reuse: Step = (next) => {
       made = disk.openSync(temporary, { create: false });
       overwriteWithZeros(made, next);
@@ -291,7 +295,7 @@ export class SegmentPool {
         made?.closeSync();
         if (disk.existsSync(temporary)) disk.removeSync(temporary);
       } catch {
-        // What matters is the first failure. A file that stays behind is removed by the next try or start.
+        // Report the first error. The next attempt or start removes any leftover file.
       }
       done(diskFailure('preparation of', path, 0, error), undefined);
     });
@@ -321,8 +325,8 @@ function runSteps(steps: readonly Step[], done: Done): void {
 }
 
 /**
- * Makes the first segment, with its first batch, while a node opens. It has its name only once it is whole
- * and synced: a crash before leaves no log, a crash after a whole one. Throws `DISK`.
+ * Synchronously creates the first segment with its first batch. The file is renamed only once it is complete
+ * and synced, so a crash leaves either no log or a complete one. Throws `DISK`.
  */
 export function createFirstSegment(
   options: SegmentOptions,
@@ -356,7 +360,7 @@ export function createFirstSegment(
   }
 }
 
-/** Removes the unused rest of an interrupted `createFirstSegment` or `SegmentPool`. */
+/** Removes the temporary file of an interrupted segment creation. */
 export function removeUnfinished(disk: Disk, directory: string): void {
   const temporary = unfinishedPath(directory);
   if (disk.existsSync(temporary)) disk.removeSync(temporary);

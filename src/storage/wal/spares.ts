@@ -1,14 +1,13 @@
-// The files of segments that the log has cut off, while they wait to become segments again. They still hold
-// their old batches, under names that are no part of the log. Must never be relied on: whatever a crash
-// leaves of them is removed at the next start.
+// Holds old WAL segment files until they are recycled. They still contain their old batches, under names that
+// are not part of the log. They are never trusted: any that a crash leaves are removed at the next start.
 
 import type { Clock, Disk, Done, Millis } from '../../base/env.js';
 
 const spareEnding = '.spare';
-/** When none has come or was taken for so long, all but one are removed: that one serves a light load. */
+/** If no spare is added or taken for this long, all but one are removed. One is enough for a light load. */
 const unusedMs: Millis = 60_000;
 
-/** The name that a segment has as a spare. No two get the same, so no rename ever replaces one. */
+/** A segment's name as a spare. Names are unique, so a rename never overwrites another spare. */
 export function sparePath(segmentPath: string): string {
   return segmentPath.replace(/\.wal$/, spareEnding);
 }
@@ -30,12 +29,12 @@ export interface SparesOptions {
 
 export class Spares {
   private readonly options: SparesOptions;
-  /** Bounded by the pool, which says which segments it wants. */
+  /** Bounded by the pool, which decides which segments to keep. */
   private readonly kept: string[] = [];
-  /** To be removed, one at a time: freeing the space of a file takes long. */
+  /** Spares waiting for removal. They are removed one at a time, because freeing a file's space is slow. */
   private readonly surplus: string[] = [];
   private removing = false;
-  /** When one came or was taken last. */
+  /** When a spare was last added or taken. */
   private usedAtMs: Millis = 0;
   private closeDone: (() => void) | undefined;
 
@@ -43,37 +42,37 @@ export class Spares {
     this.options = options;
   }
 
-  /** How many can be taken. */
+  /** The number of spares available. */
   get count(): number {
     return this.kept.length;
   }
 
-  /** How many take room on the disk. */
+  /** The number of spares that occupy disk space. */
   get fileCount(): number {
     return this.kept.length + this.surplus.length;
   }
 
-  /** The name must be durable: else a crash could bring back the old one, for a file that was zeroed. */
+  /** The rename must be durable. Otherwise a crash could restore the segment's name for a zeroed file. */
   add(path: string): void {
     this.kept.push(path);
     this.usedAtMs = this.options.clock.nowMs();
   }
 
-  /** The path of a spare, which is the caller's from now on; `undefined` when there is none. */
+  /** Hands a spare's path to the caller, or returns `undefined` if there is none. */
   take(): string | undefined {
     const path = this.kept.pop();
     this.usedAtMs = this.options.clock.nowMs();
     return path;
   }
 
-  /** Removes the others in the background, and more where they are not used. */
+  /** Removes all but `count` spares in the background, keeping at most one if they are idle. */
   keepOnly(count: number): void {
     const isUnused = this.options.clock.nowMs() - this.usedAtMs >= unusedMs;
     this.surplus.push(...this.kept.splice(isUnused ? Math.min(count, 1) : count));
     this.removeNext();
   }
 
-  /** Removes all; `done` comes, perhaps at once, when that is over. */
+  /** Removes all spares, then calls `done`, possibly synchronously. */
   close(done: () => void): void {
     this.closeDone = done;
     this.keepOnly(0);

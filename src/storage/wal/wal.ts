@@ -1,8 +1,9 @@
-// The write-ahead log of a node: makes units of hard state and entries durable in the order in which they are
-// given, many with one fdatasync. Must never call `done` before the bytes are synced, and never again after a
-// failure. Bytes are in format.ts, batches and files in writer.ts and segments.ts, the start in
-// recovery.ts, reading back in reader.ts. Group commit as in LogCabin and etcd: whatever arrives while a sync
-// runs is the next group.
+// The write-ahead log (WAL). It makes hard state and entries durable in order, with group commit as in
+// LogCabin and etcd: writes that arrive during a sync share the next fdatasync. `done` is called only after
+// the sync, and never after a failure.
+//
+// See format.ts for the encoding, writer.ts and segments.ts for batches and files, recovery.ts for startup,
+// and reader.ts for reads.
 
 import { assert } from '../../base/assert.js';
 import type { Clock, Disk, Done, Report, TimerHandle, NodeTimers } from '../../base/env.js';
@@ -29,13 +30,13 @@ export interface WalOptions extends SegmentOptions {
   readonly clock: Clock;
   readonly timers: NodeTimers;
   readonly report: Report<StorageEvent>;
-  /** `isOverQuota` is true from this size of the log on. */
+  /** The log size at which `isOverQuota` becomes true. */
   readonly quotaBytes: number;
-  /** Segments that were cut off and wait to be used again, at most. */
+  /** The maximum number of old segments kept for recycling. */
   readonly spareSegmentsMax: number;
-  /** Payload, with 64 bytes of overhead for each entry, of the entries that `openWal` hands over at most. */
+  /** The size limit of the entries that `openWal` returns, counting payload plus 64 bytes per entry. */
   readonly recentEntriesBytesMax: number;
-  /** Applied index of the store: the log must reach it, else it is damaged. */
+  /** The store's applied index. A log that does not reach it is corrupt. */
   readonly appliedIndexFloor: LogIndex;
   /**
    * The log failed and will never call `done` again: the node must stop. Called at most once, with `DISK`.
@@ -46,16 +47,19 @@ export interface WalOptions extends SegmentOptions {
 export interface OpenedWal {
   readonly wal: Wal;
   readonly recovered: RecoveredState;
-  /** Present when the last write before the start was cut off. */
+  /** Present if recovery truncated a torn write. */
   readonly repairedTail?: TornTail;
 }
 
 const noBase: LogBase = { index: 0, term: 0 };
 
-/** After this long without an append, the last batch gets a successor. */
+/**
+ * After this long without an append, an empty batch is written, so the previous one cannot be mistaken for a
+ * torn write.
+ */
 const idleMs = 100;
 
-/** Whether there is a log in the folder. */
+/** Whether the directory contains a log. */
 export function walExists(disk: Disk, directory: string): boolean {
   return listSegments(disk, directory).length > 0;
 }
@@ -67,9 +71,9 @@ export interface LogBase {
 }
 
 /**
- * Makes a new log whose first batch is `unit`, synchronously and durably. A crash on the way leaves either no
- * log or the whole one. There must be no log yet. `base`: a committed entry that the log begins after;
- * without one it begins at 1. Throws `DISK`.
+ * Synchronously and durably creates a log whose first batch is `unit`. No log may exist yet, and a crash
+ * leaves either none or a complete one. The log starts after the committed entry `base`, or at index 1 by
+ * default. Throws `DISK`.
  */
 export function createWal(options: SegmentOptions, unit: WalUnit, base: LogBase = noBase): void {
   assert(!walExists(options.disk, options.directory), () => `there is a log in ${options.directory} already`);
@@ -93,8 +97,8 @@ export function createWal(options: SegmentOptions, unit: WalUnit, base: LogBase 
 }
 
 /**
- * Opens the log of a folder, repairing what a crash left of the last write. Synchronous. Throws `CORRUPT` or
- * `IDENTITY` naming file and offset, `DISK` when a file cannot be read or repaired.
+ * Synchronously opens a log and repairs a torn last write. Throws `CORRUPT` or `IDENTITY` with file and
+ * offset, or `DISK` if a file cannot be read or repaired.
  */
 export function openWal(options: WalOptions): OpenedWal {
   checkSizes(options);
@@ -122,7 +126,7 @@ export function openWal(options: WalOptions): OpenedWal {
   return tornTail === undefined ? opened : { ...opened, repairedTail: tornTail };
 }
 
-/** Made by `openWal`. */
+/** An open log. Use `openWal` to create one. */
 export class Wal {
   private readonly options: WalOptions;
   private readonly index: WalIndex;
@@ -138,7 +142,7 @@ export class Wal {
   private flushDeferred = false;
   private idleTimer: TimerHandle | undefined;
   private lastAppendMs: number;
-  /** The last batch needs a successor now. */
+  /** An empty batch is due after the last one. */
   private successorDue = false;
   private readonly readers = new Set<EntryReader>();
   private failure: KvorumError | undefined;
@@ -164,17 +168,20 @@ export class Wal {
     this.armIdleTimer(idleMs);
   }
 
-  /** Bytes of the log on disk, without what is prepared ahead. */
+  /** The size of the log on disk, excluding preallocated space. */
   get logBytes(): number {
     return this.writer.logBytes;
   }
 
-  /** The log is at its quota, or the disk has no room for the next segments: growth must be refused. */
+  /**
+   * Whether writes that grow the log must be rejected, because it is at its quota or the disk has no space
+   * for new segments.
+   */
   get isOverQuota(): boolean {
     return this.logBytes >= this.options.quotaBytes || this.writer.isShortOfSpace;
   }
 
-  /** Bytes of segments that were cut off and wait to be used again. The log gives them up when it is told. */
+  /** The size of the old segments kept for recycling. `noteRoom` can release them. */
   get spareBytes(): number {
     return this.writer.pool.spareBytes;
   }
@@ -184,10 +191,9 @@ export class Wal {
   }
 
   /**
-   * Makes a unit durable, then calls `done`; in the order of the calls. The entries must follow the log as
-   * appended. After a failure or `close` nothing happens and `done` is never called. Throws AssertionError on
-   * a gap. `heldUp`: the disk is done with something that the log wrote for itself, and that this unit waited
-   * for.
+   * Makes a write durable, then calls `done`, in call order. The entries must continue the log; a gap throws
+   * AssertionError. After a failure or `close`, this does nothing and never calls `done`. `heldUp` is called
+   * when an internal WAL write that delayed this one completes.
    */
   append(unit: WalUnit, done: () => void, heldUp?: () => void): void {
     if (unit.hardState !== undefined) this.noteCommitIndex(unit.hardState.commitIndex);
@@ -195,16 +201,16 @@ export class Wal {
   }
 
   /**
-   * The next batch will carry this commit index, as far as the log reaches. Must not be above what the log
-   * holds once the `append` that follows in the same turn is made. A smaller one than before has no effect.
+   * Sets the commit index for the next batch, capped at the log's end. It must not exceed the log's end after
+   * the `append` that follows in the same tick. A lower value than before is ignored.
    */
   noteCommitIndex(commitIndex: LogIndex): void {
     this.knownCommitIndex = Math.max(this.knownCommitIndex, commitIndex);
   }
 
   /**
-   * Reads durable entries; fewer or none when they are not part of the log any more. `done` gets `CORRUPT` or
-   * `DISK` when the disk does not give back what was written to it.
+   * Reads durable entries, omitting any that are no longer in the log. `done` gets `CORRUPT` or `DISK` if
+   * they cannot be read back intact.
    */
   readEntries(
     request: EntriesRequest,
@@ -221,8 +227,8 @@ export class Wal {
   }
 
   /**
-   * Forgets the entries up to `index`, which must be committed and durable: first a record of the new base
-   * becomes durable, then segments that lie wholly below it are removed, oldest first.
+   * Discards the entries through `index`, which must be committed and durable. The new base is made durable
+   * first; then segments entirely below it are removed, oldest first.
    */
   truncatePrefix(index: LogIndex): void {
     if (index <= this.index.baseIndex) return;
@@ -241,12 +247,12 @@ export class Wal {
     return index !== undefined && index > this.index.baseIndex ? index : undefined;
   }
 
-  /** Told now and then. The log keeps no spares while room is scarce, and one while it is idle. */
+  /** Called periodically. The log keeps no spares while disk space is low, and one while it is idle. */
   noteRoom(isScarce: boolean): void {
     if (!this.closing) this.writer.pool.noteRoom(isScarce);
   }
 
-  /** Writes what was appended, then closes all files. `done` gets the failure if there was or is one. */
+  /** Writes the pending appends, then closes all files. `done` gets any past or new failure. */
   close(done: Done): void {
     assert(!this.closing, 'the log is being closed already');
     this.closing = true;
@@ -284,7 +290,7 @@ export class Wal {
     if (!this.writer.isBusy) this.deferFlush();
   }
 
-  /** Deferred, so that everything that this turn of the loop appends goes into one batch. */
+  /** Defers the write, so that all appends of this event-loop tick share one batch. */
   private deferFlush(): void {
     if (this.flushDeferred) return;
     this.flushDeferred = true;
@@ -294,7 +300,7 @@ export class Wal {
     });
   }
 
-  /** Starts the next write if there is anything to write and nothing under way. */
+  /** Starts the next batch if there is something to write and none is in progress. */
   private flush(): void {
     if (this.writer.isBusy) return;
     const successorDue = (this.successorDue || this.closing) && this.writer.needsSuccessor;
@@ -341,7 +347,7 @@ export class Wal {
     });
   }
 
-  /** Nothing that was appended and is not durable will ever be acknowledged. */
+  /** Fails the log. Appends that are not yet durable are never acknowledged. */
   private fail(error: Error): void {
     if (this.failure !== undefined) return;
     this.failure = KvorumError.is(error) ? error : diskFailure('use of', this.options.directory, 0, error);

@@ -1,7 +1,6 @@
-// Writes batches: one write and one fdatasync at a time, segment after segment. Must never have a batch on
-// its way while an earlier one is not synced (the rule of recovery stands on that), and never report a batch
-// as durable before its sync is back. Which units make a batch is decided here, by what fits; when to write
-// is decided in `wal`.
+// Writes WAL batches to successive segments, with one write and one fdatasync at a time. The recovery rule
+// requires that no batch starts before the previous one is synced, and no batch is reported durable before
+// its sync returns. This file decides which writes fit in a batch; wal.ts decides when to write.
 
 import { assert } from '../../base/assert.js';
 import { Durations } from '../../base/durations.js';
@@ -15,7 +14,7 @@ import type { ScannedLog } from './recovery.js';
 import { SealedSegments } from './sealed.js';
 import { diskFailure, SegmentPool, type PoolOptions, type Segment } from './segments.js';
 
-/** What becomes durable together. Order of effect: hard state, truncation, entries. */
+/** One atomic WAL write. It is applied in this order: hard state, truncation, entries. */
 export interface WalUnit {
   readonly hardState?: HardState | undefined;
   /** Remove all entries from this index on, before `entries` are appended. */
@@ -23,23 +22,23 @@ export interface WalUnit {
   readonly entries: readonly LogEntry[];
 }
 
-/** A unit that waits to be written. */
+/** A queued WAL write. */
 export interface Waiting {
   readonly unit: WalUnit;
-  /** The log begins after this entry from now on. */
+  /** If set, the log's new base: it starts after this entry. */
   readonly base: { readonly index: LogIndex; readonly term: Term } | undefined;
-  /** The newest commit index known when the unit was appended. */
+  /** The latest commit index known when the write was queued. */
   readonly commitIndex: LogIndex;
-  /** Of its frames: `unitBytes`. */
+  /** The size of its frames (`unitBytes`). */
   readonly bytes: number;
   readonly done: () => void;
-  /** Something else than a unit went before it, and is durable. */
+  /** Called when an internal WAL write ahead of this one becomes durable. */
   readonly heldUp: (() => void) | undefined;
 }
 
 export interface WriterOptions extends PoolOptions {
   readonly clock: Clock;
-  /** The end of a segment is durable: asks to be called again, as `onChange`. */
+  /** Called when a segment's seal is durable. As after `onChange`, the caller should call `start` again. */
   readonly onSealed: () => void;
 }
 
@@ -48,11 +47,11 @@ export interface WalStats {
   readonly syncs: number;
   readonly bytesWritten: number;
   readonly entriesWritten: number;
-  /** Of a write and its sync together. */
+  /** The duration of each write together with its sync. */
   readonly syncTimes: Durations;
 }
 
-/** Units go into one batch up to this size, or one larger unit. */
+/** The size limit of a batch. A single larger write gets its own batch. */
 const batchBytesMax = 4 * 1024 * 1024;
 
 export class WalWriter {
@@ -64,20 +63,20 @@ export class WalWriter {
   private readonly encoder = new BatchEncoder();
   /** Undefined between the end of one segment and the first batch of the next. */
   private active: Segment | undefined;
-  /** Of the next batch in the active segment. */
+  /** The offset of the next batch in the active segment. */
   private offset: number;
   /** Number and chain of the last batch. */
   private sequence: number;
   private chain: number;
-  /** As of the last batch. */
+  /** The hard state as of the last batch. */
   private hardState: HardState;
   /** The commit index in the last batch; never above the last index. */
   private commitIndex: LogIndex;
   /** A write or sync is under way. */
   private busy = false;
-  /** The last batch holds something: without a successor it could be taken for a torn one. */
+  /** The last batch is not empty. Until another follows, corruption in it would look like a torn write. */
   private lastHoldsUnits: boolean;
-  /** Set by a failure: nothing is written any more. */
+  /** Set after a failure. Nothing more is written. */
   private stopped = false;
 
   constructor(options: WriterOptions, scanned: ScannedLog) {
@@ -101,7 +100,7 @@ export class WalWriter {
     return this.busy;
   }
 
-  /** The last batch could still be taken for a torn one. */
+  /** Whether the last batch could still be mistaken for a torn write. */
   get needsSuccessor(): boolean {
     return this.lastHoldsUnits;
   }
@@ -114,7 +113,7 @@ export class WalWriter {
     return this.pool.isShortOfSpace;
   }
 
-  /** Bytes of the log on disk, without what is prepared ahead. */
+  /** The size of the log on disk, excluding preallocated space. */
   get logBytes(): number {
     return this.sealed.bytes + (this.active === undefined ? 0 : this.offset);
   }
@@ -124,9 +123,10 @@ export class WalWriter {
   }
 
   /**
-   * Starts writing a batch of as many units as fit, taken from the front of `waiting`; of none if it is
-   * empty. `synced` gets them when they are durable. May write the end of the segment instead. False when it
-   * waits for the next segment to be ready. In both cases it asks to be called again. Not while busy.
+   * Starts a batch with as many writes from the front of `waiting` as fit, or an empty batch if there are
+   * none, and passes them to `synced` once durable. It may seal the segment instead, or return false to wait
+   * for the next segment; `onSealed` or `onChange` then signals when to call again. Must not be called while
+   * busy.
    */
   start(waiting: Waiting[], commitIndex: LogIndex, synced: (batch: readonly Waiting[]) => void): boolean {
     assert(!this.busy, 'a batch is being written already');
@@ -136,11 +136,11 @@ export class WalWriter {
     if (active === undefined) return false;
     const isFresh = this.offset === segmentHeaderBytes;
     const startBytes = isFresh ? startFrameBytes + hardStateBytes(this.hardState) : 0;
-    // Room for the commit frame of this batch and for the one that ends the segment.
+    // Reserve space for this batch's commit frame and for the one that seals the segment.
     const room = active.capacityBytes - this.offset - startBytes - 2 * commitFrameBytes;
     const count = countFitting(waiting, room, isFresh);
     if (count === undefined) {
-      // The end of a segment says that there is a next one, so that the loss of that file can be told.
+      // A seal promises that the next segment exists, so that its loss can be detected.
       if (!this.pool.hasReady) return false;
       this.seal(active);
       return true;
@@ -150,7 +150,7 @@ export class WalWriter {
     return true;
   }
 
-  /** Stops all work in the background and closes the files. Not while busy. */
+  /** Stops background work and closes the files. Must not be called while busy. */
   close(done: () => void): void {
     this.sealed.stop(() => {
       this.pool.close(() => {
@@ -217,7 +217,7 @@ export class WalWriter {
     }
   }
 
-  /** Ends the segment with an empty batch that says so; the next batch goes into the next segment. */
+  /** Seals the segment with an empty batch. The next batch goes into the next segment. */
   private seal(active: Segment): void {
     this.encoder.begin(active.seed, this.sequence + 1, this.chain);
     this.lastHoldsUnits = false;
@@ -241,8 +241,7 @@ export class WalWriter {
   /** Ends the batch in the encoder, writes and syncs it. */
   private write(active: Segment, knownCommitIndex: LogIndex, sealed: boolean, synced: () => void): void {
     const { lastIndex, lastTerm } = this.index;
-    // A leader may know more to be committed than it has itself on disk; recovery relies on commitIndex <=
-    // lastIndex.
+    // A leader's commit index may be ahead of its own disk, but recovery relies on commitIndex <= lastIndex.
     const commitIndex = Math.max(this.commitIndex, Math.min(knownCommitIndex, lastIndex));
     const { parts, bytes, chain } = this.encoder.finish({ lastIndex, lastTerm, commitIndex, sealed });
     const offset = this.offset;
@@ -273,7 +272,8 @@ export class WalWriter {
   }
 
   /**
-   * What failed is never tried again: the pages may be marked clean and a second sync succeed.
+   * A failed write or sync is never retried: the kernel may have marked the pages clean, so a second sync
+   * could falsely succeed.
    */
   private failWrite(action: string, path: string, offset: number, error: Error): void {
     this.busy = false;
@@ -288,7 +288,7 @@ export class WalWriter {
   }
 }
 
-/** Bytes of the frames of a unit. */
+/** The encoded size of a WAL write. */
 export function unitBytes(unit: WalUnit, hasBase: boolean): number {
   let bytes = hasBase ? frameBytes(0) : 0;
   if (unit.truncateSuffix !== undefined) bytes += frameBytes(0);
@@ -324,8 +324,8 @@ function hardStateBytes(hardState: HardState): number {
 }
 
 /**
- * How many units go into the next batch; `undefined` when the segment must end first. A fresh one takes any
- * unit.
+ * How many writes fit in the next batch, or `undefined` if the segment must be sealed first. An empty segment
+ * accepts a write of any size.
  */
 function countFitting(waiting: readonly Waiting[], room: number, isFresh: boolean): number | undefined {
   let bytes = 0;

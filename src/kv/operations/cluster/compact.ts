@@ -1,5 +1,5 @@
-// History ends at a revision: what was superseded before it cannot be read any more, on all replicas from the
-// same entry on. Each removes it from its store by itself, in its own time (removal.ts).
+// The compaction commands. From this entry on, no replica serves versions superseded before the given
+// revision. Each replica deletes them from its store later, independently (removal.ts).
 
 import type { CompactOperation, CompactHistoryCommand } from '../../commands.js';
 import type { LeaderCommandRule, OperationRule } from '../rule.js';
@@ -10,7 +10,7 @@ export const compact: OperationRule<CompactOperation> = {
   keepsOutcome: true,
 
   touches() {
-    // No key: what exists stays as it is.
+    // Compaction changes no live key.
   },
 
   apply({ change }, run, { revision }) {

@@ -1,5 +1,5 @@
-// Ends what is over by the cluster time of the entry, in every table: the leader says when to look, each
-// replica looks at the deadlines itself.
+// The command that expires due items in every table. The leader chooses when to check; each replica evaluates
+// the deadlines itself.
 
 import type { ExpireTablesCommand } from '../../commands.js';
 import type { LeaderCommandRule } from '../rule.js';

@@ -1,15 +1,15 @@
-// What a write may ask of its key before it is done.
+// Evaluates the condition of a conditional put or delete.
 
 import { assertNever } from '../../../base/assert.js';
 import type { Condition } from '../../commands.js';
 import type { Head } from '../../records/schema.js';
 
-/** The head of a key that exists now. */
+/** Returns `head` unless it is a tombstone. */
 export function existingOf(head: Head | undefined): Head | undefined {
   return head === undefined || head.deleted ? undefined : head;
 }
 
-/** `existing`: of a key that exists now. */
+/** `existing` is the key's head, or `undefined` if the key does not exist. */
 export function holds(condition: Condition | undefined, existing: Head | undefined): boolean {
   if (condition === undefined) return true;
   switch (condition.kind) {

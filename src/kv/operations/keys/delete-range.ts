@@ -1,4 +1,5 @@
-// Deletes all keys of a range by one revision, in byte order; or none, when they are too many.
+// Deletes all keys of a range in one revision, in byte order. Deletes nothing if the range exceeds the
+// limits.
 
 import { assert } from '../../../base/assert.js';
 import type { DeleteRangeOperation } from '../../commands.js';

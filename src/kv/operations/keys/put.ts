@@ -14,7 +14,7 @@ export const put: OperationRule<PutOperation> = {
   },
 
   apply({ layers, change, tables }, run, { key, value, condition, leaseId = 0 }) {
-    // The door for requests checks this too; here it keeps the records of the store well formed in any case.
+    // Request validation checks this too. Checking here guarantees that stored records are well formed.
     if (key.length > kvLimits.keyBytesMax || value.length > kvLimits.valueBytesMax) {
       return change.result('TOO_LARGE', 0);
     }

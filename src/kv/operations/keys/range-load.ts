@@ -1,7 +1,7 @@
-// The keys of a range that exist now, for a command that needs them. LevelDB's iterators are asynchronous, so
-// the part below the layers is fetched by the loop while the command waits, and merged here. Must have no
-// effect, and must come to the same verdict on every node, however its state is divided between layers and
-// store.
+// Prefetches the live keys of a range for a command. LevelDB iterators are asynchronous, so the apply loop
+// fetches the stored keys while the command waits, and they are merged with the memtables here. Prefetching
+// has no side effects and gives the same result on every node, however its state is split between memtables
+// and store.
 
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
 import type { Candidate, Hold, Layers } from '../../layers.js';
@@ -9,16 +9,18 @@ import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Load } from '../load.js';
 
-/** Fewer are not worth a fetch: many keys of the store may be deleted in the layers. */
+/** The minimum fetch size, since many stored keys may be deleted in the memtables. */
 const fetchKeysMin = 1_000;
 const nothing: KeySpan = { start: '', end: '' };
 
 export interface RangeLoadPlan {
-  /** Default: what one command may touch. */
+  /** Defaults to the key limit of one command. */
   readonly keysMax?: number;
-  /** From the last key downwards. Default false. */
+  /** Scan in descending order. Defaults to false. */
   readonly reverse?: boolean;
-  /** Keys that were deleted after this revision are looked for too: their tombstones. Default: none is. */
+  /**
+   * Also return the tombstones of keys deleted after this revision. By default no tombstones are returned.
+   */
   readonly deletedAfter?: Revision;
 }
 
@@ -29,13 +31,13 @@ export class RangeLoad implements Load {
   private readonly keysMax: number;
   private readonly reverse: boolean;
   private readonly deletedAfter: Revision | undefined;
-  /** Of the piece under way, where deleted keys are looked for too: what `L/` has of it. */
+  /** The `L/` records of the current slice, held while its tombstones are fetched. */
   private live: readonly StoreRecord[] | undefined;
-  /** What is not merged yet. Empty when all is, or when the limit is passed. */
+  /** The part of the span that remains to be merged. */
   private left: KeySpan;
   private keyBytes = 0;
   private overLimit = false;
-  /** Keys that exist, and deleted ones if they are wanted, in order; at most one more than the limit. */
+  /** The live keys and any requested tombstones, in order. Holds at most one more than the limit. */
   readonly found: Candidate[] = [];
 
   constructor(layers: Layers, range: KeySpan, plan: RangeLoadPlan = {}) {
@@ -45,7 +47,7 @@ export class RangeLoad implements Load {
     this.deletedAfter = plan.deletedAfter;
     this.span = { start: range.start, end: range.end };
     this.left = this.span;
-    // Open until the command is done: what is fetched now is merged with the layers of then.
+    // The hold stays open until the command is done, because fetched records are merged later.
     this.hold = layers.openHold();
     const known = this.deletedAfter === undefined ? layers.knownWithin(this.span) : undefined;
     if (known === undefined) return;
@@ -53,9 +55,7 @@ export class RangeLoad implements Load {
     this.take(this.reverse ? known.toReversed() : known);
   }
 
-  /**
-   * More keys, or more bytes of keys, than the limits allow; `found` are the first ones up to the limit.
-   */
+  /** Whether the range exceeds the limit on keys or key bytes. If so, `found` holds only the first keys. */
   get tooLarge(): boolean {
     return this.overLimit;
   }
@@ -70,7 +70,7 @@ export class RangeLoad implements Load {
       : tombstoneRange(start, end, wanted, this.reverse);
   }
 
-  /** The records of the range that `needs` told. Throws CORRUPT. */
+  /** Accepts the records of the range that `needs` returned. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     const { reverse, deletedAfter = Infinity } = this;
     if (deletedAfter < Infinity && this.live === undefined) {
@@ -88,12 +88,12 @@ export class RangeLoad implements Load {
     if (isWhole && this.deletedAfter === undefined) this.layers.readWithin(this.span, this.found);
   }
 
-  /** The command is done. */
+  /** Releases the hold when the command is done. */
   close(): void {
     this.layers.closeHold(this.hold);
   }
 
-  /** In the order of the load, up to the limit. */
+  /** Adds candidates, given in scan order, until the limit is exceeded. */
   private take(candidates: readonly Candidate[]): void {
     const { deletedAfter = Infinity } = this;
     for (const candidate of candidates) {

@@ -1,5 +1,5 @@
-// Leases that end: all their keys are deleted by one revision, over several turns if they are many, and then
-// the leases are gone.
+// Deletes revoked or expired leases. All their keys are deleted in one revision, over several ticks if there
+// are many, and then the leases are removed.
 
 import { assert } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
@@ -8,10 +8,10 @@ import { existingOf } from '../keys/condition.js';
 import type { Load, Needed } from '../load.js';
 import type { Scope } from '../rule.js';
 
-/** Each is looked up in the store, which takes a few microseconds. */
+/** Each key needs a store lookup, which takes a few microseconds. */
 const turnKeysMax = 200;
 
-/** What is left to do of it is kept with the command that does it. */
+/** The progress of the deletion. The command keeps it between ticks. */
 export class Ending implements Load {
   private readonly leases: readonly Lease[];
   private readonly keys: readonly ByteString[];
@@ -19,11 +19,11 @@ export class Ending implements Load {
 
   constructor(leases: readonly Lease[]) {
     this.leases = leases;
-    // In a set they are in the order in which they were written, or after a start in that of the store.
+    // Sort for determinism: a Set has insertion order, which differs after a restart.
     this.keys = leases.flatMap(({ keys }) => [...keys].sort((a, b) => (a < b ? -1 : 1)));
   }
 
-  /** Whether all is done, or others must have their turn first. */
+  /** Deletes the next keys. Returns false if keys remain and the command must yield. */
   isDone({ layers, change, tables }: Scope): boolean {
     for (let turn = 0; turn < turnKeysMax; turn++) {
       const key = this.keys[this.deleted];
@@ -48,6 +48,6 @@ export class Ending implements Load {
   }
 
   close(): void {
-    // It holds nothing.
+    // Nothing to release.
   }
 }

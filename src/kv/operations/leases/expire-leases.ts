@@ -1,5 +1,5 @@
-// Ends leases that nobody has kept for their time: the leader says when to look, each replica looks at the
-// deadlines itself.
+// The command that expires leases not renewed within their TTL. The leader chooses when to check; each
+// replica evaluates the deadlines itself.
 
 import { assert } from '../../../base/assert.js';
 import { kvLimits, type ExpireLeasesCommand } from '../../commands.js';
@@ -19,13 +19,15 @@ export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
   },
 };
 
-/** As many as one command may touch keys of, and at least one; the others follow with the next command. */
+/**
+ * The due leases that fit the key limits of one command, and at least one. The next command expires the rest.
+ */
 function firstOf(due: readonly Lease[]): readonly Lease[] {
   const { commandKeysMax, commandBytesMax } = kvLimits;
   let touched = 0;
   let bytes = 0;
   const tooMany = due.findIndex(({ keys, keyBytes }, at) => {
-    // A lease without keys takes its time as well.
+    // A lease without keys also costs time.
     touched += 1 + keys.size;
     bytes += keyBytes;
     return at > 0 && (touched > commandKeysMax || bytes > commandBytesMax);

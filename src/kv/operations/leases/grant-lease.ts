@@ -1,4 +1,4 @@
-// A lease begins. Its client has drawn the id, and knows it also where it never hears what became of this.
+// Grants a lease. The client chooses the id, so it knows the id even if the response is lost.
 
 import { kvLimits, type GrantLeaseOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
@@ -13,10 +13,10 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
   },
 
   apply({ change, tables }, run, { leaseId, ttlMs }) {
-    // The door for requests refuses it before; here it keeps every deadline a number that can be stored.
+    // Request validation rejects this earlier. Checking here guarantees that every deadline can be stored.
     if (ttlMs > kvLimits.leaseTtlMsMax) return change.result('INVALID_ARGUMENT', 0);
     const { principal } = run;
-    // Whose it is stands in no other effect of the command.
+    // No other effect of the command includes the owner, so hash it here.
     if (principal !== undefined) run.effects.text(principal);
     return change.result(tables.leases.grant(leaseId, ttlMs, run.clusterTimeMs, principal), 0);
   },

@@ -1,4 +1,4 @@
-// Leases live on: the time of each begins anew.
+// Renews leases by restarting their TTL.
 
 import type { KeepLeasesOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';

@@ -1,4 +1,4 @@
-// Ends a lease at the wish of whoever has it.
+// Revokes a lease at its owner's request.
 
 import { assert } from '../../../base/assert.js';
 import type { RevokeLeaseOperation } from '../../commands.js';
@@ -12,7 +12,7 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   keepsOutcome: true,
 
   touches() {
-    // Which keys it deletes only the state knows: those of the lease, which were written under it.
+    // The deleted keys are those attached to the lease, which only the state knows.
   },
 
   apply(scope, run, { leaseId }) {

@@ -1,5 +1,4 @@
-// Ends the session that it comes by, at the client's wish. Its outcome is not kept: there is nobody left to
-// ask for it.
+// Closes the session that sent the command. The result is not cached, because the session no longer exists.
 
 import type { CloseSessionOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';

@@ -1,12 +1,12 @@
-// What a compare says of one key. A key that does not exist has the numbers 0 and no value: of that nothing
-// holds, not even that it differs.
+// Evaluates a transaction's compare for one key. A missing key has 0 for all numbers, and every value
+// comparison on it is false, even `!=`.
 
 import { assertNever } from '../../../base/assert.js';
 import { asBuffer } from '../../../base/bytes.js';
 import type { CompareNumber, CompareValue, Relation } from '../../commands.js';
 import type { Head } from '../../records/schema.js';
 
-/** `existing`: the key, if it exists. */
+/** `existing` is `undefined` for a missing key. */
 export function numberHolds(
   { kind, relation, number }: CompareNumber,
   existing: Pick<Head, CompareNumber['kind']> | undefined,
@@ -18,7 +18,7 @@ export function valueHolds(compare: CompareValue, value: Uint8Array): boolean {
   return relates(compare.relation, asBuffer(value).compare(compare.value));
 }
 
-/** `order`: below 0 when what there is comes before what it is compared with, 0 when the two are equal. */
+/** `order` is negative if the actual value is less than the operand, and 0 if they are equal. */
 function relates(relation: Relation, order: number): boolean {
   switch (relation) {
     case '=':

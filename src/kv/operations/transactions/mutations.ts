@@ -1,16 +1,16 @@
-// What becomes of a value that is changed where it is. Numbers are kept as text, as people write them: a sign
-// and up to 18 digits, nothing else. Must come to the same bytes on every replica, in every version.
+// Atomic value updates: increment, min, max and append. Integers are stored as decimal text: an optional
+// minus sign and up to 18 digits. The resulting bytes must be the same on every replica and in every version.
 
 import { assertNever } from '../../../base/assert.js';
 import { asBuffer, toBytes } from '../../../base/bytes.js';
 import { kvLimits, type MutateStep } from '../../commands.js';
 
 const integer = /^(0|-?[1-9]\d{0,17})$/;
-/** More than any integer has. */
+/** No valid integer is longer. */
 const integerBytesMax = 19;
 const limit = 10n ** 18n;
 
-/** `undefined` for bytes that are no such number. */
+/** Parses an integer. Returns `undefined` if the bytes are not a valid one. */
 export function integerOf(bytes: Uint8Array): bigint | undefined {
   if (bytes.length > integerBytesMax) return undefined;
   const text = asBuffer(bytes).toString('latin1');
@@ -18,8 +18,8 @@ export function integerOf(bytes: Uint8Array): bigint | undefined {
 }
 
 /**
- * The new value; `undefined` when it cannot be done: one of the two is no integer, or there would be more
- * digits or bytes than there may be. `value`: of the key, `undefined` when it does not exist.
+ * Returns the new value, or `undefined` if the value or operand is not an integer or the result would be too
+ * long. `value` is `undefined` for a missing key.
  */
 export function mutated({ how, operand }: MutateStep, value: Uint8Array | undefined): Uint8Array | undefined {
   if (how === 'append') {

@@ -1,7 +1,7 @@
-// What a transaction will do, found out before it does anything: which way it takes, judged by the state
-// before it, and all that it writes on that way. Counts what it looks at, so that no command can take long or
-// answer with much; the counts follow from the state alone and are the same on every replica. Gives up its
-// turn whenever it has done some work.
+// Plans a transaction before it has any effect: evaluates its compares against the prior state and collects
+// the writes of the branches taken. The plan counts what it reads, to bound both execution time and response
+// size. The counts depend only on the replicated state, so all replicas agree. Planning yields to the event
+// loop regularly.
 
 import { assertNever, defined } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
@@ -39,51 +39,51 @@ export interface PlannedWrite {
   readonly leaseId?: LeaseId;
 }
 
-/** Why nothing of a transaction is done. */
+/** The reason why a transaction is rejected as a whole. */
 export interface PlanRefusal {
   readonly code: Extract<KeptCode, 'INVALID_ARGUMENT'> | LeaseRefusal;
-  /** The place, on the way taken, of the step that cannot be done. */
+  /** The index of the failing step among the steps of the branches taken. */
   readonly step: number;
 }
 
-/** A write whose key is made once all that is written before it is known. */
+/** The write of a sequential key, which is generated once all earlier writes are known. */
 interface StampedWrite {
   readonly prefix: ByteString;
   readonly value: Uint8Array;
   readonly leaseId: LeaseId;
-  /** Of its step. */
+  /** The index of its step. */
   readonly place: number;
 }
 
-/** Keys that may be looked up in the store in one turn: a few microseconds each. */
+/** Store lookups per tick. Each takes a few microseconds. */
 const turnKeysMax = 200;
-/** Steps in one turn, also of those that look nothing up: under a microsecond each. */
+/** Steps per tick, including those without a lookup. Each takes under a microsecond. */
 const turnStepsMax = 1_000;
 
 export class Plan implements Load {
   /** In the order of the steps. A key that is deleted may not exist, or be deleted twice. */
   private writes: PlannedWrite[] = [];
   private written = 0;
-  /** By the place that they have among the writes. */
+  /** Keyed by index in `writes`. */
   private readonly stamped = new Map<number, StampedWrite>();
-  /** Steps on the way so far, which are no transactions. */
+  /** The number of steps planned so far, not counting nested transactions themselves. */
   private steps = 0;
   private refused: PlanRefusal | undefined;
   private readonly layers: Layers;
   private readonly leases: Pick<LeaseTable, 'refusal'>;
   private readonly principal: PrincipalName | undefined;
-  /** Keys that it writes under each lease. */
+  /** The number of keys that the transaction attaches to each lease. */
   private readonly leased = new Map<LeaseId, number>();
   private readonly newest: Revision;
   private readonly compacted: Revision;
   private readonly operation: TransactionOperation;
   private readonly work: Generator<Needed, void, void>;
-  /** Under way; what it held is let go as soon as it has all. */
+  /** The prefetch in progress. It is closed as soon as it completes. */
   private loading: Load | undefined;
-  /** Key and value of each put so far. */
+  /** The key and value size of each put so far. */
   private readonly putBytes = new Map<ByteString, number>();
   private way = '';
-  /** A span that is compared or deleted is larger than a command may touch. */
+  /** Whether a compared or deleted span exceeds the limits of one command. */
   private isOver = false;
   private readonly count: KeyCount;
   private bytesRead = 0;
@@ -91,7 +91,7 @@ export class Plan implements Load {
   private waitsFor: StoreRange | undefined;
   private recent: RecentWrites | undefined;
 
-  /** `state`: as it is before the transaction; history is kept from its compacted revision on. */
+  /** `state` is the state before the transaction. */
   constructor(
     layers: Layers,
     leases: Pick<LeaseTable, 'refusal'>,
@@ -110,27 +110,27 @@ export class Plan implements Load {
     this.work = this.decide();
   }
 
-  /** The branches taken, as the outcome has them. */
+  /** The branches taken, encoded as in the result's `path`. */
   get path(): ByteString {
     return this.way;
   }
 
-  /** Keys looked at so far, on either way. */
+  /** The number of keys examined so far. */
   get keys(): number {
     return this.count.keys;
   }
 
-  /** It looks at more than one command may: nothing of it is done. */
+  /** Whether the transaction exceeds the limits of one command. If so, it has no effect. */
   get isTooLarge(): boolean {
     return this.isOver || this.count.isOver || this.bytesRead > kvLimits.transactionReadBytesMax;
   }
 
-  /** A step on the way taken cannot be done: nothing of the transaction is. */
+  /** Set if a step of a branch taken is invalid. The transaction then has no effect. */
   get refusal(): PlanRefusal | undefined {
     return this.refused;
   }
 
-  /** To be done next, once nothing is needed any more; `undefined` after the last one. */
+  /** The next write, or `undefined` after the last. Call only once planning is complete. */
   nextWrite(): PlannedWrite | undefined {
     return this.writes[this.written++];
   }
@@ -241,7 +241,7 @@ export class Plan implements Load {
     }
   }
 
-  /** The step writes a key under a lease, if it names one. */
+  /** Checks that the step's lease, if it has one, can accept the key. */
   private attach(key: ByteString, leaseId: LeaseId | undefined): void {
     if (leaseId === undefined) return;
     const others = this.leased.get(leaseId) ?? 0;
@@ -261,12 +261,12 @@ export class Plan implements Load {
     }
     this.writes.push({ key, value, leaseId: head?.leaseId ?? 0 });
     this.putBytes.set(key, key.length + value.length);
-    // It is told what it has become.
+    // The response includes the new value.
     this.count.returns(1);
     this.bytesRead += key.length + value.length;
   }
 
-  /** Makes the keys that say when they are written: deletes of what is not there take no place. */
+  /** Generates the sequential keys. Deleting a missing key writes nothing, so it uses no `sub`. */
   private *stamp(): Generator<Needed, void, void> {
     const writes: PlannedWrite[] = [];
     const deleted = new Set<ByteString>();
@@ -285,7 +285,7 @@ export class Plan implements Load {
       }
       const made = stampedKey(stamped.prefix, this.newest + 1, sub++);
       yield* this.lookUp();
-      // Somebody has written the future by hand.
+      // A client has already written this future key explicitly.
       if (existingOf(this.layers.head(made)) !== undefined) {
         this.refused ??= { code: 'INVALID_ARGUMENT', step: stamped.place };
       }
@@ -294,7 +294,7 @@ export class Plan implements Load {
     this.writes = writes;
   }
 
-  /** What it reads is what there is, without what the steps before it delete, and with what they put. */
+  /** A range step sees the stored keys, minus the deletes and plus the puts of earlier steps. */
   private *takeRange(step: RangeStep): Generator<Needed, void, void> {
     const own = this.writes.filter(({ key }) => isWithin(key, step));
     const deleted = own.filter(({ value }) => value === undefined);
@@ -316,7 +316,7 @@ export class Plan implements Load {
     return this.layers.head(key);
   }
 
-  /** Before each look into the store: after some, others have their turn. */
+  /** Called before each store lookup. Yields when the tick's budget is used up. */
   private *lookUp(): Generator<Needed, void, void> {
     if (++this.turnKeys <= turnKeysMax) return;
     this.turnKeys = 0;
@@ -348,9 +348,9 @@ export class Plan implements Load {
     return (version ?? this.layers.version(key, head.modRevision, head.sub)).value;
   }
 
-  /** By the keys of the span, those that were deleted too, where they are few; else by the writes since. */
+  /** Checks the span's keys and tombstones if there are few, and otherwise the writes after `since`. */
   private *isUnchanged({ of, since }: CompareUnchanged): Generator<Needed, boolean, void> {
-    // What was deleted before is not known any more: whoever asks reads again.
+    // Deletions before the compacted revision are unknown, so fail and let the client read again.
     if (since < this.compacted) return false;
     const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compacted };
     const load = new RangeLoad(this.layers, of, limits);

@@ -1,6 +1,6 @@
-// The writes since a revision, as far as they are few and small: by them a transaction knows whether a span
-// is as it was read that has too many keys to be looked at. How many they are, and how large, is the same on
-// every replica, wherever each has them.
+// Prefetches a bounded list of the writes after a revision. A transaction uses it to evaluate `unchanged` for
+// a span with too many keys to scan. Their number and size are the same on every replica, whether they are in
+// memory or in the store.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { kvLimits, type Revision } from '../../commands.js';
@@ -18,15 +18,15 @@ export interface Write {
 export class RecentWrites implements Load {
   readonly writes: Write[] = [];
   private valueBytes = 0;
-  /** What is in the store, up to the revision `through`, is read from here on. */
+  /** The position after which the store is read next, up to revision `through`. */
   private place: HistoryPlace;
   private readonly through: Revision;
   private isAtEnd: boolean;
 
-  /** `newest`: the revision of the state. */
+  /** `newest` is the current revision. */
   constructor(layers: Layers, since: Revision, newest: Revision) {
     this.place = { revision: since, sub: subMax };
-    // What is not in memory any more is in the store, durably.
+    // Revisions that are no longer in memory are durable in the store.
     this.through = (layers.historyFrom ?? newest + 1) - 1;
     this.isAtEnd = this.through <= since;
     for (const { key, modRevision, valueBytes } of layers.versionsAfter(since)) {
@@ -35,7 +35,7 @@ export class RecentWrites implements Load {
     }
   }
 
-  /** More, or more of values, than is looked at. */
+  /** Whether the writes exceed the limit on their number or their value bytes. */
   get isTooMany(): boolean {
     const { transactionSinceMax, commandBytesMax } = kvLimits;
     return this.writes.length > transactionSinceMax || this.valueBytes > commandBytesMax;
@@ -58,7 +58,7 @@ export class RecentWrites implements Load {
   }
 
   close(): void {
-    // It holds nothing.
+    // Nothing to release.
   }
 
   private add(key: ByteString, revision: Revision, valueBytes: number): void {

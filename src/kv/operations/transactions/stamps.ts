@@ -1,5 +1,5 @@
-// Keys that are made when they are written: a prefix, then the revision and the place within it, so that they
-// sort by when they were written and no two are the same.
+// Sequential keys: a prefix followed by the revision and the position within it. They are unique and sort in
+// write order.
 
 import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
@@ -12,12 +12,14 @@ export function stampedKey(prefix: ByteString, revision: Revision, sub: number):
   return prefix + revision.toString(16).padStart(revisionDigits, '0') + place;
 }
 
-/** All keys that a revision may have made of a prefix. */
+/** The span of all sequential keys that one revision can generate for a prefix. */
 export function stampedBy(prefix: ByteString, revision: Revision): KeySpan {
   return { start: stampedKey(prefix, revision, 0), end: `${stampedKey(prefix, revision, 0xffff)}\x00` };
 }
 
-/** All keys of a prefix: what is written under it by hand could be one that is made. */
+/**
+ * The span of all keys with a prefix. An explicit write anywhere in it could collide with a sequential key.
+ */
 export function underPrefix(prefix: ByteString): KeySpan {
   return { start: prefix, end: prefixEnd(prefix) };
 }

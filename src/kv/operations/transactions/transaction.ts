@@ -1,5 +1,5 @@
-// Compares, and all steps of one of two branches by one revision. What it will do is known before its first
-// write; the writes of a large one are done over several turns, which nobody sees.
+// The transaction operation: evaluates compares and applies one branch in a single revision. It is fully
+// planned before its first write. A large transaction writes over several ticks, invisibly to readers.
 
 import { assert } from '../../../base/assert.js';
 import type { TransactionOperation } from '../../commands.js';
@@ -9,7 +9,7 @@ import { KeyCount } from './key-count.js';
 import { Plan } from './plan.js';
 import { allSteps, visitTransaction, writesValue } from './walk.js';
 
-/** Each takes a few microseconds. */
+/** Each write takes a few microseconds. */
 const turnWritesMax = 300;
 
 export const transaction: OperationRule<TransactionOperation> = {

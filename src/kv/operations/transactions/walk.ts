@@ -1,5 +1,4 @@
-// Transactions as trees: what is in them, whichever way is taken, and what was done on the way that was
-// taken.
+// Traverses the tree of a transaction: either all branches, or only those taken.
 
 import { assertNever } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
@@ -7,10 +6,12 @@ import type { KeySpan, TransactionOperation, TransactionStep } from '../../comma
 import type { TouchVisitor } from '../rule.js';
 import { underPrefix } from './stamps.js';
 
-/** A step that is no transaction itself. */
+/** A step that is not a nested transaction. */
 export type PlainStep = Exclude<TransactionStep, TransactionOperation>;
 
-/** It leaves a key with a value: it grows the store, and is told nothing but what it wrote. */
+/**
+ * Whether the step stores a value. Such a step grows the store, and its response contains only what it wrote.
+ */
 export function writesValue({ kind }: TransactionStep): boolean {
   return kind === 'put' || kind === 'mutate' || kind === 'putStamped';
 }
@@ -23,7 +24,7 @@ export function isWithin(key: ByteString, { start, end }: KeySpan): boolean {
   return key >= start && (end === undefined || key < end);
 }
 
-/** Every step, of both branches, those of transactions in it too; not the transactions themselves. */
+/** Yields the plain steps of both branches, including those of nested transactions. */
 export function* allSteps({ success, failure }: TransactionOperation): Generator<PlainStep> {
   for (const step of [...success, ...failure]) {
     if (step.kind === 'transaction') yield* allSteps(step);
@@ -31,7 +32,7 @@ export function* allSteps({ success, failure }: TransactionOperation): Generator
   }
 }
 
-/** The steps that were done, in order. `path`: as the outcome has it. */
+/** The steps that were executed, in order. `path` comes from the transaction's result. */
 export function stepsOn(operation: TransactionOperation, path: ByteString): PlainStep[] {
   const steps: PlainStep[] = [];
   let reached = 0;
@@ -45,7 +46,7 @@ export function stepsOn(operation: TransactionOperation, path: ByteString): Plai
   return steps;
 }
 
-/** Shows all that the transaction may read or write. */
+/** Visits every key and range that the transaction may read or write. */
 export function visitTransaction(
   { compare, success, failure }: TransactionOperation,
   visitor: TouchVisitor,

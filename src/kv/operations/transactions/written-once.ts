@@ -1,6 +1,6 @@
-// All writes of a transaction have one revision, so each key is written once: what is put twice on one way
-// through it, or put and deleted, is a mistake of whoever made it. Branches exclude each other. Judged
-// in one turn of the leader's loop: must never compare each of 10,000 steps with all those before it.
+// Detects duplicate writes in a transaction. All its writes share one revision, so no execution path may put
+// a key twice, or both put and delete it. Alternative branches do not conflict. The leader runs this check
+// within one tick on up to 10,000 steps, so it must not be quadratic.
 
 import { assertNever } from '../../../base/assert.js';
 import { lowerBound, type ByteString } from '../../../base/bytes.js';
@@ -9,20 +9,24 @@ import { underPrefix } from './stamps.js';
 import { isWithin } from './walk.js';
 
 /**
- * A key that some way through the transaction puts twice, or puts and deletes; `undefined`: there is none.
+ * Returns a key that some execution path puts twice, or both puts and deletes, or `undefined` if there is
+ * none.
  */
 export function keyWrittenTwice({ success, failure }: TransactionOperation): ByteString | undefined {
   return new Writes().addSteps(success) ?? new Writes().addSteps(failure);
 }
 
-/** What some steps write together. Each method adds, or gives the key that would then be written twice. */
+/**
+ * The write set of a list of steps. Each method adds to it, or returns the key that would be written twice.
+ */
 class Writes {
   private readonly puts = new Keys();
   private readonly deletes = new Keys();
-  /** Few, by the limits of a transaction. */
+  /** The transaction limits keep this list short. */
   private readonly ranges: KeySpan[] = [];
   /**
-   * Of keys that are made when they are written: these are never the same, and any other under one may be.
+   * Prefixes of sequential keys. These keys never collide with each other, but may collide with any other
+   * write under the prefix.
    */
   private readonly prefixes = new Prefixes();
 
@@ -60,7 +64,7 @@ class Writes {
     return (
       success.addSteps(step.success) ??
       failure.addSteps(step.failure) ??
-      // Only one of them is done, so they are not compared with each other.
+      // Only one branch runs, so the two are not checked against each other.
       this.addAll(success, failure)
     );
   }
@@ -128,7 +132,7 @@ class Writes {
 
 class Keys {
   readonly all = new Set<ByteString>();
-  /** From the first question about a span on: most transactions have none. */
+  /** Built on the first span query. Most transactions never need it. */
   private sorted: ByteString[] | undefined;
 
   add(key: ByteString): void {
@@ -144,7 +148,7 @@ class Keys {
 }
 
 class Prefixes {
-  /** Sorted, and none is under another: a key can only be under the last one that is not above it. */
+  /** Sorted, and no prefix contains another, so only the last prefix at or below a key can cover it. */
   readonly all: ByteString[] = [];
 
   add(prefix: ByteString): void {
@@ -163,7 +167,7 @@ class Prefixes {
     return this.around(range.start).find((prefix) => overlaps(range, underPrefix(prefix)));
   }
 
-  /** The last one below the key, and the first one that is not. */
+  /** The last prefix below the key and the first at or above it. */
   private around(key: ByteString): ByteString[] {
     const next = lowerBound(this.all, key);
     return this.all.slice(Math.max(0, next - 1), next + 1);
