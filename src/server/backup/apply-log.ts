@@ -1,5 +1,5 @@
-// Brings a store to the end of a log that nobody will ever write to again, by the ways in which a member
-// does.
+// Replays a read-only log onto a store for an offline backup, with the same applier and store writer that a
+// running member uses.
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -12,12 +12,13 @@ import { systemClock, systemTimers } from '../platform.js';
 import { Applier } from '../replica/applier.js';
 import { StoreWriter } from '../replica/store-writer.js';
 
-/** Entries that are in memory at once, bytes. */
+/** Bytes of log entries held in memory at once. */
 const pageBytes = 8 * 1_048_576;
 
 /**
- * Applies every entry after what the store holds, committed or not, and writes what that changes. `done` gets
- * `CORRUPT`, `FORMAT` or `DISK`; what throws on the way, `contain` gets.
+ * Applies every entry after the store's applied index, committed or not, and writes the result to the store.
+ * `done` receives `CORRUPT`, `FORMAT` or `DISK` on failure. Exceptions thrown in timer callbacks go to
+ * `contain`.
  */
 export function applyLog(
   { store, stateMachine }: OpenedStore,

@@ -1,6 +1,6 @@
-// The backups that a node is giving, each a stream of the file's bytes: of one view of the store, which holds
-// all that was committed when the backup was asked for. Read as fast as the reader takes it, and never so
-// fast that requests have less than half of the loop. Must never hold more than a few pages of the store.
+// Online backups. Each one streams a backup file from a single view of the store, which contains everything
+// committed before the backup was requested. The stream is paced by its reader, leaves at least half of the
+// event loop to requests, and holds only a few pages of the store in memory.
 
 import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -24,7 +24,7 @@ type Writer = Pick<StoreWriter, 'hasten' | 'openView'>;
 
 /** Concurrent backups. Each one suspends the removal of compacted history. */
 const backupsMax = 2;
-/** Frames that wait to be taken while the next page is read. */
+/** Frames that may be buffered while the next page is read. */
 const aheadFrames = 2;
 const haltWords = 'the node is stopping, or replaces its data; begin the backup again';
 
@@ -48,7 +48,9 @@ export class Backups implements StreamTopic {
     this.writer = writer;
   }
 
-  /** Throws why there can be none now, or `PROTOCOL`. */
+  /**
+   * Throws `UNAVAILABLE` or `OVERLOADED` if no backup can start now, and `PROTOCOL` for a malformed request.
+   */
   open(argument: Uint8Array, out: StreamOut): StreamSource {
     const { currentOnly } = decodeBackupRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltWords);
@@ -65,12 +67,12 @@ export class Backups implements StreamTopic {
     return backup;
   }
 
-  /** The store holds more than before. */
+  /** Called when the store's durable applied index has advanced. */
   written(): void {
     for (const backup of this.active) backup.storeGrew();
   }
 
-  /** The replica ends, and its store is closed. */
+  /** Fails all backups, because the replica is stopping and its store will be closed. */
   halt(): void {
     this.isHalted = true;
     for (const backup of this.active) backup.fail(new KvorumError('UNAVAILABLE', haltWords));
@@ -79,7 +81,7 @@ export class Backups implements StreamTopic {
 
 interface Wanted {
   readonly currentOnly: boolean;
-  /** Of the cluster. */
+  /** The cluster name. */
   readonly name: string | null;
 }
 
@@ -91,12 +93,12 @@ class OpenBackup implements StreamSource {
   private readonly closed: () => void;
   private readonly encoder = new BackupEncoder();
   private cancelStart: () => void = () => undefined;
-  /** What the store must hold before it is read; `undefined` until that is known, and once it is. */
+  /** The index that must be durable before the store is read. Set only while the backup waits for it. */
   private awaitedIndex: number | undefined;
   private reader: SavedReader | undefined;
-  /** Frames that nobody has taken. */
+  /** Frames that the stream has not pulled yet. */
   private waiting: Uint8Array[] = [];
-  /** `busy`: a page is being read, or others have their turn after one. */
+  /** `busy`: a page is being read, or the backup is pausing after one. */
   private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'over' = 'starting';
   private rest: TimerHandle | undefined;
 
@@ -108,7 +110,7 @@ class OpenBackup implements StreamSource {
     this.closed = closed;
   }
 
-  /** Begins once the node has everything that was committed by now. */
+  /** Starts reading once the store contains everything committed before this call. */
   startAt(readPoints: Pick<ReadPoints, 'await'>): void {
     this.cancelStart = readPoints.await(() => {
       this.awaitedIndex = this.context.stateMachine.appliedIndex;
@@ -161,13 +163,13 @@ class OpenBackup implements StreamSource {
     const { nodeId, formation, env } = this.context;
     const { currentOnly, name } = this.wanted;
     const { clusterId, earlierIds = [] } = formation;
-    // What a member's store holds was committed.
+    // A member's store contains only committed entries.
     const source = { source: 'member', commitIndex: state.index } as const;
     const savedMs = Math.round(env.clock.wallMs());
     return { clusterId, earlierIds, clusterName: name, nodeId, ...source, ...state, currentOnly, savedMs };
   }
 
-  /** The next page is read while the one before it is on its way. */
+  /** Reads the next page while the previous one is being sent. */
   private readOn(): void {
     if (this.state !== 'idle' || this.waiting.length >= aheadFrames) return;
     this.state = 'busy';
@@ -187,7 +189,10 @@ class OpenBackup implements StreamSource {
     });
   }
 
-  /** A page was decoded before it came here, which takes at least as long as what was measured. */
+  /**
+   * Pauses for twice the measured encoding time, since decoding the page took at least as long as encoding
+   * it.
+   */
   private restFor(tookMs: Millis): void {
     this.rest = this.context.env.timers.set(2 * tookMs, () => {
       this.rest = undefined;

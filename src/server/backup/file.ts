@@ -1,5 +1,5 @@
-// The file that a node is to be restored from. Must never give a byte of a regular file that is cut off,
-// altered or of newer software: that is reported before a store is made.
+// Opens the backup file for a restore. A regular file is verified in full first, so a file that is truncated,
+// modified or written by newer software is rejected before any store is created.
 
 import { existsSync, rmdirSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
@@ -13,14 +13,14 @@ import { markRestore, unmarkRestore } from './restore-marker.js';
 
 const pieceBytes = 262_144;
 
-/** To be read once, and closed in any case. */
+/** Can be iterated once, and must always be closed. */
 export interface BackupFile extends AsyncIterable<Uint8Array> {
   close(): Promise<void>;
 }
 
 /**
- * As `openBackupFile`. Verifying a large file takes long, so the data directory is marked first: an interruption
- * leaves the marker. A backup that is refused leaves the directory as it was.
+ * Like `openBackupFile`, but writes the restore marker first: verifying a large file is slow, and an
+ * interruption must leave the marker. If the backup is rejected, the data directory is left as it was.
  */
 export async function openBackupToRestore(
   path: string,
@@ -43,15 +43,15 @@ export async function openBackupToRestore(
 }
 
 /**
- * Rejects with `CORRUPT` or `FORMAT`; a pipe can be read only once, and is left to whoever reads it. Both
- * this and reading reject with `CONFIG` for what cannot be read, and with `ABORTED` at the first piece after
- * the signal has aborted.
+ * Verifies the file, and rejects with `CORRUPT` or `FORMAT`. A pipe can be read only once, so its consumer
+ * verifies it instead. Opening and reading both reject with `CONFIG` if the file is unreadable, and with
+ * `ABORTED` at the first chunk after the signal fires.
  */
 export async function openBackupFile(path: string, signal: AbortSignal): Promise<BackupFile> {
   const file = await open(path).catch(unreadable(path));
   try {
     const stats = await file.stat().catch(unreadable(path));
-    // A folder can be opened: that it is none to read shows here.
+    // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
     const isPipe = !stats.isFile() && !stats.isDirectory();
     const pieces = (): AsyncGenerator<Uint8Array, void> => piecesOf(file, path, isPipe, signal);
     if (!isPipe) await checkFrames(pieces());
@@ -65,7 +65,7 @@ export async function openBackupFile(path: string, signal: AbortSignal): Promise
   }
 }
 
-/** Every byte is under a checksum, so nothing needs to be unpacked. */
+/** Checksums cover every byte, so the frames need not be decompressed. */
 async function checkFrames(pieces: AsyncIterable<Uint8Array>): Promise<void> {
   const frames = new FrameReader();
   for await (const piece of pieces) {
@@ -88,7 +88,7 @@ async function* piecesOf(
   const buffer = Buffer.allocUnsafe(pieceBytes);
   for (let at = 0; ;) {
     const { bytesRead } = await file.read(buffer, 0, pieceBytes, isPipe ? null : at).catch(unreadable(path));
-    // Before the end is believed: Ctrl-C also ends whoever writes into a pipe.
+    // Check this before trusting the end of the file: Ctrl-C also kills the process that writes to a pipe.
     if (signal.aborted) {
       throw new KvorumError('ABORTED', 'the restore was interrupted: the same command begins it anew');
     }

@@ -1,6 +1,6 @@
-// The backup of a node that does not run, for whoever has nothing else left: what its store holds, and every
-// entry of its log, also those of which nobody knows whether they were committed. The folder stays as it is:
-// LevelDB writes wherever it opens something, so it gets a copy, which shares the files that never change.
+// Offline backup of a stopped node, as a last resort. It contains the store plus every log entry, including
+// entries not known to be committed. The data directory is never modified: LevelDB writes to any database it
+// opens, so it opens a copy that hard-links the immutable files.
 
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,21 +33,26 @@ import { copyStore, removeFolder } from './store-copy.js';
 
 export interface FolderBackupOptions {
   readonly dataDirectory: string;
-  /** Made for the copy, and removed in the end; what is there already is left by an earlier run, and goes. */
+  /**
+   * Holds the copy, and is removed at the end. Existing contents are leftovers of an earlier run and are
+   * deleted.
+   */
   readonly scratchDirectory: string;
   readonly currentOnly: boolean;
 }
 
-/** The bytes of a backup file, once. To be closed, whether they were read or not. */
+/** The bytes of a backup file. Can be iterated once, and must be disposed even if it was never read. */
 export interface FolderBackup extends AsyncIterable<Uint8Array>, AsyncDisposable {
   readonly header: BackupHeader;
-  /** Its log may have lost entries to a damaged disk, and had not got them back from the others. */
+  /**
+   * The log may have lost entries to disk corruption, and the node had not recovered them from its peers yet.
+   */
   readonly isBehind: boolean;
 }
 
 /**
- * Rejects with `CONFIG` when the folder is none of a member, `IDENTITY` while a node runs on it, `CORRUPT`
- * when store or log are damaged, `FORMAT` for what is of newer software, and `DISK`.
+ * Rejects with `CONFIG` if the directory is not a member's, `IDENTITY` if a node is running on it, `CORRUPT`
+ * if the store or log is corrupt, `FORMAT` for data of newer software, and `DISK` for I/O errors.
  */
 export async function openFolderBackup(options: FolderBackupOptions): Promise<FolderBackup> {
   const copy = new FolderCopy(options);
@@ -80,18 +85,18 @@ type Member = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
 /** A node's state at the end of its log. */
 interface Contents {
   readonly state: SavedState;
-  /** As far as the node knew. */
+  /** The highest index that the node knew to be committed. */
   readonly commitIndex: number;
   readonly parts: AsyncIterable<SavedPart>;
 }
 
-/** The folder, which nobody else uses meanwhile, and beside it the copy of its store. */
+/** Holds the data directory's read guard and the scratch copy of its store. */
 class FolderCopy {
   private readonly options: FolderBackupOptions;
   private readonly disk: NodeDisk;
   /** Written by release a046669. */
   private readonly isLegacy: boolean;
-  /** What is to be undone, the last one first. */
+  /** Cleanup steps, run in reverse order. */
   private readonly cleanups: (() => Promise<void>)[] = [];
   private member: Member | undefined;
   private guard: ReadGuard | undefined;
@@ -117,18 +122,18 @@ class FolderCopy {
     return { member, isBehind: this.current.catchingUp };
   }
 
-  /** Reads all that is needed of the data directory: the parts come from the copy. */
+  /** Finishes all reads of the data directory. The returned parts are read from the copy. */
   async read(): Promise<Contents> {
     const { dataDirectory, scratchDirectory } = this.options;
     const { store } = this.current;
-    // Not before the lock is held: it may be the copy of the run that holds it.
+    // Touch the scratch directory only under the lock: it may belong to another run that holds the lock.
     this.cleanups.push(() => removeFolder(scratchDirectory));
     try {
       await removeFolder(scratchDirectory);
       await copyStore(join(dataDirectory, store), join(scratchDirectory, store));
       return await (this.isLegacy ? this.readLegacy() : this.readCurrentFormat());
     } finally {
-      // Also after a failure: files that a running node changes look corrupt.
+      // Verify after a failure too: files that a running node changes look corrupt.
       await this.guard?.verify();
     }
   }

@@ -1,4 +1,4 @@
-// A store as a member opens it, for commands that run no node on it.
+// Opens a store the way a member does, for commands that do not run a node.
 
 import { promisify } from 'node:util';
 import { defined } from '../../base/assert.js';
@@ -10,14 +10,16 @@ import { defaultNodeConfig } from '../config/node-config.js';
 import { loadStore, openStore, type OpenedStore } from '../life/pair.js';
 import { copyOlderStore, isUnverified } from '../life/store-rebuild.js';
 
-/** Rejects as `openStore` fails. */
+/** Rejects with the errors of `openStore`. */
 export async function openStoreAlone(stores: Stores, name: string): Promise<OpenedStore> {
   const options = { stores, software: thisSoftware, config: defaultNodeConfig };
   const open = promisify<OpenedStore | undefined>((done) => openStore(options, name, done));
   return defined(await open(), `the opened store ${name}`);
 }
 
-/** As `openStoreAlone`, in a scratch directory: a store that an older release has opened is rebuilt first. */
+/**
+ * Like `openStoreAlone`, for a scratch directory. A store that an older release has opened is rebuilt first.
+ */
 export async function openScratchStore(stores: Stores, name: string): Promise<OpenedStore> {
   const options = { stores, software: thisSoftware, config: defaultNodeConfig };
   const open = promisify<OpenStore | undefined>((done) => stores.open(name, done));

@@ -11,7 +11,7 @@ export interface ReadGuard extends FolderLock {
   verify(): Promise<void>;
 }
 
-/** What a node writes: its JSON files, stores and logs. A backup may be written beside them. */
+/** The names that a node writes: its JSON files, stores and logs. A backup may be written beside them. */
 const nodeFile = /^(\w+\.json|db(-\d+)?|wal(-\d+)?)$/;
 
 /** Rejects with `IDENTITY` while a node runs on the directory. */

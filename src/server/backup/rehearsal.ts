@@ -1,5 +1,5 @@
-// Restores a backup into a folder of its own and starts on what that gives, as a node would: what has worked
-// here works when it is needed.
+// Dry run of a restore: restores a backup into a temporary directory and opens the result as a node would, to
+// prove that the backup is usable.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,8 +9,8 @@ import { restoreFirstStore } from './restore-node.js';
 import type { RestoredStore } from './restore.js';
 
 /**
- * `folder`: where there is room for all the data, which is removed in the end. Rejects with what a restore
- * would fail with.
+ * Works in a temporary subdirectory of `folder`, which needs space for all the data, and removes it at the
+ * end. Rejects with the error that a real restore would give.
  */
 export async function rehearseRestore(
   backup: AsyncIterable<Uint8Array>,

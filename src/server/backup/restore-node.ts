@@ -1,7 +1,9 @@
-// Makes the data folder of the first node of a restored cluster: a store out of the backup, and the record of
-// a new cluster whose only voter is this node. The others of the cluster file are taken in by it once it
-// runs, and get everything from it. A crash on the way leaves no member: the next start with a backup begins
-// anew, and one without is refused (restore-marker.ts).
+// Creates the data directory of a restored cluster's first node: a store built from the backup, and the
+// record of a new cluster whose only voter is this node. Once running, it adds the other nodes of the cluster
+// file and replicates the data to them.
+//
+// After a crash midway the node is not a member. The next start with a backup starts over, and a start
+// without one is rejected (restore-marker.ts).
 
 import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
@@ -32,9 +34,9 @@ export interface RestoreNodeOptions {
 const idBytes = 16;
 
 /**
- * Throws `CONFIG` unless this is the one node of the cluster file that may begin a cluster: that with the
- * smallest id, as at a first start (server/life/forming.ts). Nobody is asked, so it holds for nodes that
- * start at once or cannot reach each other, and no stranger has a say.
+ * Throws `CONFIG` unless this node has the smallest id in the cluster file, the same rule as for bootstrap
+ * (server/life/forming.ts). The check needs no network, so it holds when nodes start concurrently or are
+ * partitioned, and an attacker cannot influence it.
  */
 export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nodeId: NodeId }[]): void {
   const [first] = members.map((member) => member.nodeId).sort();
@@ -49,8 +51,8 @@ export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nod
 }
 
 /**
- * Throws `CONFIG` for a folder that is or was a member's: its store may be the only one. A restore that was
- * interrupted leaves a store and nothing else of a member, so it may begin again.
+ * Throws `CONFIG` if the directory belongs or belonged to a member, whose store may be the only copy. An
+ * interrupted restore leaves only a store, so it passes and can be retried.
  */
 export function checkNoMember(disk: Disk): void {
   if (readFormationRecord(disk) !== undefined) {
@@ -67,8 +69,8 @@ export function checkNoMember(disk: Disk): void {
 }
 
 /**
- * Durable when it resolves. Rejects with `CONFIG` for the folder of a member, with `CORRUPT` or `FORMAT` for
- * a backup that cannot be used, and with `DISK`.
+ * The result is durable when this resolves. Rejects with `CONFIG` for a member's directory, `CORRUPT` or
+ * `FORMAT` for an unusable backup, and `DISK` for I/O errors.
  */
 export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const { disk, stores, entropy, nodeId, address, others, backup } = options;
@@ -84,7 +86,7 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   unmarkRestore(disk);
 }
 
-/** Makes the store that an empty node begins with. */
+/** Restores the backup under the store name that a new node opens first. */
 export function restoreFirstStore(stores: Stores, backup: AsyncIterable<Uint8Array>): Promise<RestoredStore> {
   const pieces = backup[Symbol.asyncIterator]();
   const wallTimeMs = Math.round(systemClock.wallMs());

@@ -1,6 +1,5 @@
-// Makes a store of a backup, beside whatever a node has. Must never leave a part of one that counts: what
-// says what a store is the state of is written last, and what was begun is removed when something is wrong,
-// or by the next try.
+// Builds a new store from a backup. A partial store is never valid, because the applied record is written
+// last. It is removed on failure, or by the next attempt.
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -12,21 +11,21 @@ import type { OpenStore, Stores } from '../../kv/store.js';
 
 export interface RestoreOptions {
   readonly stores: Stores;
-  /** Of the store that is made; one of that name that is there already is removed. */
+  /** The store to create. An existing store of this name is removed. */
   readonly storeName: string;
   readonly software: Software;
-  /** Now, by the clock of this machine. */
+  /** The current wall-clock time on this machine. */
   readonly wallTimeMs: number;
-  /** Records that are written at once, bytes. Default 32 MiB. */
+  /** Bytes of records per write batch. Default 32 MiB. */
   readonly batchBytesMax?: number;
-  /** The next bytes of the backup; `undefined`: there are no more. */
+  /** Supplies the next bytes of the backup, or `undefined` at its end. */
   read(done: (error: Error | undefined, bytes: Uint8Array | undefined) => void): void;
 }
 
-/** A store on which a new cluster can begin: closed, durable, and the state after `index`. */
+/** A closed, durable store that holds the state at `index`. A new cluster can start from it. */
 export interface RestoredStore extends RestoredState {
   readonly storeName: string;
-  /** Where it comes from: clients of that cluster must not take the new one for it. */
+  /** Identifies the source cluster, whose clients must not mistake the new cluster for it. */
   readonly header: BackupHeader;
 }
 
@@ -35,8 +34,8 @@ type RestoreDone = (error: Error | undefined, restored: RestoredStore | undefine
 const batchBytesDefault = 32 * 1_048_576;
 
 /**
- * `done` gets `CORRUPT` for a backup that is damaged or holds no whole state, `FORMAT` for one of newer
- * software, and what `read` and the stores say.
+ * `done` receives `CORRUPT` for a corrupt or incomplete backup, `FORMAT` for one from newer software, and any
+ * error of `read` or the stores.
  */
 export function restoreStore(options: RestoreOptions, done: RestoreDone): void {
   const { stores, storeName } = options;
@@ -119,7 +118,9 @@ class Restore {
     this.store.writeBatch(operations, done, true);
   }
 
-  /** What is wrong with a backup is thrown; anything else is a bug and goes through. */
+  /**
+   * A `KvorumError` means a bad backup and fails the restore. Any other exception is a bug and propagates.
+   */
   private attempt(run: () => void): void {
     try {
       run();
@@ -129,7 +130,7 @@ class Restore {
     }
   }
 
-  /** The first failure counts, whatever becomes of what was begun. */
+  /** Removes the partial store and reports the original error, even if the cleanup fails too. */
   private fail(error: Error): void {
     const removed: Done = () => this.done(error, undefined);
     this.store.close(() => this.options.stores.remove(this.options.storeName, removed));

@@ -1,14 +1,14 @@
-// A copy of a store's files that can be opened: LevelDB writes wherever it opens something. It shares with
-// the original what never changes.
+// Copies a store so that it can be opened without changing the original, since LevelDB writes to any database
+// it opens. Immutable files are hard-linked.
 
 import { constants, existsSync } from 'node:fs';
 import { chmod, copyFile, link, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KvorumError } from '../../base/errors.js';
 
-/** LevelDB never changes its tables: they need no room of their own where the file system can share them. */
+/** LevelDB never modifies its table files, so they can be hard-linked and take no extra space. */
 const tableName = /\.(ldb|sst)$/;
-/** What it does not need, and must not share. */
+/** Files that the copy does not need and must not share. */
 const leftOut = new Set(['LOCK', 'LOG', 'LOG.old']);
 
 export async function copyStore(from: string, to: string): Promise<void> {
@@ -45,7 +45,7 @@ async function isShared(source: string, target: string): Promise<boolean> {
     await link(source, target);
     return true;
   } catch {
-    // Another file system, or one without links.
+    // The target is on another file system, or on one without hard links.
     return false;
   }
 }

@@ -3,7 +3,10 @@
 import type { Revision } from '../../kv/commands.js';
 import { marginAfterLoss } from '../../kv/revision-gaps.js';
 
-/** Above every revision that the other cluster may have issued after `lastKnown`, by a restore's margin. */
+/**
+ * A revision above any that the other cluster may have issued after `lastKnown`. Uses the same margin as a
+ * restore.
+ */
 export function takeoverRevision(lastKnown: Revision): Revision {
   return lastKnown + marginAfterLoss(lastKnown, Date.now());
 }

@@ -1,6 +1,6 @@
-// Who asked. Requests, proposals, reads and streams know a caller and nothing of how it is connected: for
-// WebSockets `clients.ts` makes callers, and every other front makes its own. A caller is made once for a
-// connection, never for a request: which request is meant travels beside it as a number.
+// `Caller` represents the sender of a request, independent of its protocol. `clients.ts` creates callers for
+// WebSocket connections, and other listeners create their own. There is one caller per connection, not per
+// request: requests are identified by an id passed alongside it.
 
 import type { Identity } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -8,67 +8,67 @@ import { uriOf } from '../../certificates/identity.js';
 import type { PrincipalName } from '../../kv/commands.js';
 import type { ErrorAnswer, ServerFrame } from '../../wire/clients/answers.js';
 
-/** The one answer to a request: neither what belongs to a connection, nor frames of a stream. */
+/** The single response to a request. Excludes connection-level frames and stream frames. */
 export type AnswerFrame = Exclude<
   ServerFrame,
   { readonly kind: 'hello' | 'leader' | 'pong' | 'streamData' | 'streamEnd' }
 >;
 
-/** In whose name a caller asks. */
+/** The authenticated identity of a caller. */
 export interface Principal {
-  /** The URI of his identity, but of `anonymous`, who has none. */
+  /** The identity's URI, or `anonymous`. */
   readonly name: PrincipalName;
 }
 
-/** Everybody who had to prove nothing. */
+/** The principal of all unauthenticated callers. */
 export const anonymous: Principal = { name: 'anonymous' };
 
-/** `undefined`: he has proved nothing. */
+/** `identity` is `undefined` for an unauthenticated connection. */
 export function principalOf(identity: Identity | undefined): Principal {
   return identity === undefined ? anonymous : { name: uriOf(identity) };
 }
 
-/** What one caller may take of a node. */
+/** Per-caller resource limits. */
 export interface CallerLimits {
-  /** Requests that wait for their answer. */
+  /** Pending requests. */
   readonly requestsMax: number;
-  /** Streams that are open. */
+  /** Open streams. */
   readonly streamsMax: number;
 }
 
 export interface Caller {
   readonly principal: Principal;
   readonly limits: CallerLimits;
-  /** Where it comes from, as far as bounds are concerned; empty: this machine, which has none. */
+  /** The source address, for per-address limits. Empty for this machine, which is exempt from them. */
   readonly address: string;
-  /** It can read an answer that tells the slot of a session: an older client would end its connection. */
+  /** Whether it can decode a session slot in a response. An older client would close its connection. */
   readonly knowsSlots: boolean;
-  /** It can read the health that follows a status. Default false. */
+  /** Whether it can decode the health field of a status response. Default false. */
   readonly knowsHealth?: boolean;
-  /** Nobody is there any more: what is answered is dropped. */
+  /** The caller has disconnected. Responses to it are dropped. */
   readonly isGone: boolean;
   /**
-   * Bytes that its connection may be given now; 0 or less: none until it has drained. What was answered in
-   * this turn is not counted yet.
+   * Bytes that its connection can accept now. At 0 or less, wait until it has drained. Responses queued in
+   * the current tick are not counted yet.
    */
   readonly roomBytes: number;
-  /** The caller does not wait for this request any more. */
+  /** Whether the caller has cancelled this request. */
   isCancelled(requestId: number): boolean;
   /**
-   * Takes the one answer to a request. Never throws, whatever the answer is: one that cannot be given becomes
-   * an error to this caller, or ends its connection, and nobody else notices.
+   * Delivers the single response to a request. Never throws: a response that cannot be sent becomes an error
+   * for this caller or closes its connection, and does not affect other callers.
    */
   answer(frame: AnswerFrame): void;
 }
 
 /**
- * The requests of one caller that wait: how many, and which of them were cancelled. What is answered more
- * often than once, or never, does not belong here.
+ * Counts one caller's pending requests and tracks which are cancelled. Only for requests that get exactly one
+ * response.
  */
 export class OpenRequests {
   private readonly requestsMax: number;
   private waiting = 0;
-  /** Only ids that may still be answered. */
+  /** Holds only ids that may still get a response. */
   private readonly cancelled = new Set<number>();
 
   constructor(requestsMax: number) {
@@ -79,7 +79,7 @@ export class OpenRequests {
     return this.waiting;
   }
 
-  /** False when there are too many: the request is refused, and was not begun. */
+  /** Returns false, without counting the request, if the limit is reached. */
   begin(): boolean {
     if (this.waiting >= this.requestsMax) return false;
     this.waiting++;
@@ -94,17 +94,17 @@ export class OpenRequests {
     return this.cancelled.size > 0 && this.cancelled.has(requestId);
   }
 
-  /** The request is answered. False when nobody waits for that. */
+  /** Marks the request as finished. Returns false if it was cancelled. */
   end(requestId: number): boolean {
     const isWanted = this.cancelled.size === 0 || !this.cancelled.delete(requestId);
     this.waiting--;
-    // What is left names requests that do not exist.
+    // Any remaining ids refer to requests that do not exist.
     if (this.waiting === 0) this.cancelled.clear();
     return isWanted;
   }
 }
 
-/** Why one request failed, for its caller. */
+/** Builds an error response. */
 export function errorAnswer(
   requestId: number,
   code: string,
@@ -115,8 +115,8 @@ export function errorAnswer(
 }
 
 /**
- * Whether a request met damage of this node's disk. That is no answer to anybody: the node must not go on
- * answering.
+ * Whether the error shows that this node's disk is corrupt or failing. It must stop the node instead of
+ * becoming a response.
  */
 export function isDamage(error: unknown): boolean {
   return KvorumError.is(error, 'CORRUPT') || KvorumError.is(error, 'DISK');

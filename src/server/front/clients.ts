@@ -1,6 +1,6 @@
-// The client connections: handshake, one outbox per connection that leaves once per turn, limits, and the
-// notices of leader changes. Bytes from here are untrusted: a frame that is not of the protocol ends its
-// connection and nothing else.
+// WebSocket client connections: the handshake, limits, leader notifications, and a per-connection outbox that
+// is flushed once per tick. Input is untrusted, and a protocol violation closes only the offending
+// connection.
 
 import { assertNever } from '../../base/assert.js';
 import { linkBacklogBytes, type LinkId, type Network, type Report, type Timers } from '../../base/env.js';
@@ -38,30 +38,33 @@ export interface ClientsOptions {
   readonly report: Report<NodeEvent>;
   readonly timers: Timers;
   readonly limits: CallerLimits;
-  /** Or why the node cannot serve yet: clients are sent away to come again. */
+  /**
+   * The server hello, or the reason why the node cannot serve yet. In that case the client is disconnected
+   * and retries.
+   */
   hello(): ServerHello | string;
   request(caller: Caller, frame: RequestFrame): void;
   openStream(caller: StreamCaller, frame: OpenStream): void;
   readonly streams: OpenStreams;
-  /** A connection has room again. */
+  /** Called when a connection's send buffer has drained. */
   drained(): void;
-  /** There is something to send: call `flush` at the end of this turn. */
+  /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }
 
-/** A connection on which nobody says hello takes the place of one that would. */
+/** Limits how long a connection can occupy a slot without completing the handshake. */
 const greetingTimeoutMs = 5_000;
 
-/** Who asks for nothing for so long, while others find no place, is idle. */
+/** While all slots are taken, a client that sends no request for this long counts as idle. */
 const idleAfterMs = 10_000;
 
 /**
- * Bytes that a connection may have waiting while streams give it more: above what a link says that it was
- * drained of, and far below what it may hold of answers, so that a stream never costs a connection.
+ * Streams write to a connection only while it buffers less than this. The value is above the link's drain
+ * threshold and far below the limit for buffered responses, so a stream never causes a disconnect.
  */
 const streamBacklogBytes = 2 * linkBacklogBytes;
 
-/** One connection, as the rest of the node knows it. Answers to one that is gone are dropped. */
+/** One connection, as a `Caller`. Responses to a closed connection are dropped. */
 class Client implements StreamCaller {
   readonly principal: Principal;
   readonly limits: CallerLimits;
@@ -73,7 +76,7 @@ class Client implements StreamCaller {
   knowsSlots = false;
   knowsHealth = false;
   isGone = false;
-  /** It has said nothing but pings since somebody began to look for such. */
+  /** It has sent no request since the current search for idle clients started. */
   isQuiet = false;
   outbox: ServerFrame[] = [];
   private readonly clients: Clients;
@@ -98,7 +101,7 @@ class Client implements StreamCaller {
     return this.requests.isCancelled(requestId);
   }
 
-  /** The answer leaves at the end of the turn. */
+  /** Queues the response. It is sent at the end of the tick. */
   answer(frame: AnswerFrame): void {
     if (this.requests.end(frame.requestId)) this.clients.enqueue(this, frame);
   }
@@ -113,7 +116,7 @@ export class Clients {
   private readonly byLink = new Map<LinkId, Client>();
   private readonly intake: Intake<Client>;
   private dirty: Client[] = [];
-  /** Found idle when there was no place; the first to go is the last. */
+  /** Eviction candidates, found while all slots were taken. The last element is evicted first. */
   private idle: Client[] = [];
   private isLookingForIdle = false;
 
@@ -133,7 +136,7 @@ export class Clients {
     return this.byLink.size;
   }
 
-  /** Of answers that wait for their readers, over all connections: it walks over them. */
+  /** Bytes buffered for sending over all connections. Takes time linear in their number. */
   get waitingBytes(): number {
     let bytes = 0;
     for (const link of this.byLink.keys()) bytes += this.options.network.bufferedBytes(link);
@@ -159,7 +162,7 @@ export class Clients {
     if (client !== undefined) this.forget(client);
   }
 
-  /** What was sent over the link has left. */
+  /** Called when the link's send buffer has drained. */
   drained(link: LinkId): void {
     const client = this.byLink.get(link);
     if (client === undefined) return;
@@ -187,21 +190,21 @@ export class Clients {
     }
   }
 
-  /** Tells every client who leads now. */
+  /** Notifies every client of the current leader. */
   notifyLeader(notice: LeaderNotice): void {
     for (const client of this.byLink.values()) {
       if (client.isGreeted) this.enqueue(client, notice);
     }
   }
 
-  /** Greets every client anew: the members are others. */
+  /** Resends the server hello to every client after a membership change. */
   greetAgain(): void {
     const hello = this.options.hello();
     if (typeof hello === 'string') return;
     for (const client of this.byLink.values()) if (client.isGreeted) this.enqueue(client, hello);
   }
 
-  /** Sends what has gathered, in messages near the target size. */
+  /** Sends the queued frames, packed into messages near the target size. */
   flush(): void {
     this.intake.turnEnded();
     if (this.dirty.length === 0) return;
@@ -218,7 +221,7 @@ export class Clients {
     }
   }
 
-  /** What was said on the connection is not of the protocol; anything else is this node's fault. */
+  /** A `KvorumError` is the client's fault and closes its connection. Disk errors and bugs are rethrown. */
   private failed(client: Client, error: unknown): void {
     if (!KvorumError.is(error) || isDamage(error)) throw error;
     this.disconnect(client, error.code, error.message);
@@ -305,8 +308,8 @@ export class Clients {
   }
 
   /**
-   * Gives the place of a client that wants nothing to one that comes, and does: whether there was one. Who
-   * that is shows only after a while, so the first to find no place are refused, and come again.
+   * Evicts one idle client to free a slot, and returns whether there was one. Finding idle clients takes
+   * `idleAfterMs`, so the first new clients to hit the limit are rejected and must retry.
    */
   private closeIdle(): boolean {
     for (let client = this.idle.pop(); client !== undefined; client = this.idle.pop()) {
@@ -319,7 +322,7 @@ export class Clients {
     for (const client of this.byLink.values()) client.isQuiet = client.isGreeted;
     this.options.timers.set(idleAfterMs, () => {
       this.isLookingForIdle = false;
-      // Those that came first go first.
+      // The oldest connections are evicted first.
       this.idle = [...this.byLink.values()].filter((client) => this.isIdle(client)).reverse();
     });
     return false;
@@ -330,7 +333,7 @@ export class Clients {
     return client.isQuiet && !client.isGone && hasNothing;
   }
 
-  /** Of a client, for its callers: the frame leaves at the end of the turn. */
+  /** Queues a frame for the client. It is sent at the end of the tick. */
   enqueue(client: Client, frame: ServerFrame): void {
     if (client.isGone) return;
     if (client.outbox.length === 0) {
@@ -340,18 +343,20 @@ export class Clients {
     client.outbox.push(frame);
   }
 
-  /** As far as bounds are concerned: this machine has none, and so no address. */
+  /** The address for per-address limits. Empty for this machine, which is exempt from them. */
   addressOf({ link }: Client): string {
     const origin = this.options.network.originOf(link);
     return origin === undefined || origin.isLocal ? '' : origin.address;
   }
 
-  /** Bytes on their way to a client. */
+  /** Bytes buffered for sending to the client. */
   bufferedBytes(client: Client): number {
     return this.options.network.bufferedBytes(client.link);
   }
 
-  /** Sends frames of streams, for which the link has room; those of its answers have left before. */
+  /**
+   * Sends stream frames immediately. The link has space for them, and queued responses were flushed first.
+   */
   send(client: Client, frames: readonly (StreamData | StreamEnd)[]): void {
     if (client.isGone) return;
     for (const message of encodeServerMessages(frames)) {
@@ -372,7 +377,7 @@ export class Clients {
     }
   }
 
-  /** What cannot be encoded costs its own request, or this connection, and none of the others. */
+  /** A frame that cannot be encoded fails only its own request, or at worst this connection. */
   private encode(client: Client, frames: readonly ServerFrame[]): Uint8Array[] {
     try {
       return encodeServerMessages(frames);
@@ -413,9 +418,9 @@ export class Clients {
   }
 }
 
-/** What is known about the effect of a request whose answer cannot be sent. */
+/** The outcome to report for a request whose response cannot be sent. */
 function outcomeWithout(answer: ServerFrame['kind']): Outcome {
-  // What changes something may be decided by then.
+  // A mutation may have taken effect already.
   const changes = answer === 'written' || answer === 'transacted';
   return changes || answer === 'formatRaised' || answer === 'error' ? 'unknown' : 'none';
 }

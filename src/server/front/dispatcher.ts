@@ -10,7 +10,10 @@ import { Streams, type StreamCaller, type StreamsOptions, type StreamTopic } fro
 
 type StreamFrameKind = 'openStream' | 'streamCredit' | 'closeStream';
 
-/** A request frame: not the handshake, not of a stream, and not the two that need none of the node's work. */
+/**
+ * A request frame. Excludes the handshake, stream frames, and `ping` and `cancel`, which the connection
+ * handles itself.
+ */
 export type RequestFrame = Exclude<ClientFrame, { kind: 'hello' | 'cancel' | 'ping' | StreamFrameKind }>;
 
 /** Flow control for streams that are open. A stream is opened only by `Dispatcher.openStream`. */

@@ -1,7 +1,7 @@
-// The leader's part in bringing the cluster to a higher format level: it proposes that only on what the
-// processes said that are connected now, of all members, because what is raised never comes down again. A
-// member that is missing may come back with any software; whoever is lost is removed before. One raise at a
-// time; it is answered when it has taken effect here.
+// Upgrades the cluster's format level, on the leader. An upgrade is irreversible, so it is proposed only if
+// every member is connected now and reports support for the level. An absent member could return with any
+// version, and a lost member must be removed first. One upgrade runs at a time, and its response is sent once
+// it is applied on this node.
 
 import { KvorumError } from '../../base/errors.js';
 import type { LogIndex, Term } from '../../raft/types.js';
@@ -31,7 +31,7 @@ export class FormatRaise {
   private readonly context: FormatRaiseContext;
   private readonly clusterClock: Pick<ClusterClock, 'stamp'>;
   private pending: Pending | undefined;
-  /** Of the state, after what was applied last. */
+  /** The format level after the last applied entry. */
   private level: number;
 
   constructor(context: FormatRaiseContext, clusterClock: Pick<ClusterClock, 'stamp'>) {
@@ -40,11 +40,11 @@ export class FormatRaise {
     this.level = context.formatLevel;
   }
 
-  /** Proposes the raise, or answers why not. */
+  /** Proposes the upgrade, or responds with the reason for rejecting it. */
   request(caller: Caller, { requestId, level }: RaiseFormatRequest): void {
     try {
       this.check(level);
-      // Asked again because the answer was lost, or by somebody else meanwhile: it is so.
+      // Already at that level: this is a retry after a lost response, or another client upgraded first.
       if (level === this.context.formatLevel) return this.confirm(caller, requestId);
       this.pending = { caller, requestId, ...this.propose(level) };
     } catch (error) {
@@ -55,7 +55,7 @@ export class FormatRaise {
     }
   }
 
-  /** An entry took effect, here or on any other member. Called for each: cheap when no raise is under way. */
+  /** Called on every member for every applied entry, so it must be cheap when no upgrade is pending. */
   applied(index: LogIndex, term: Term): void {
     const { formatLevel } = this.context;
     if (formatLevel !== this.level) {
@@ -72,7 +72,7 @@ export class FormatRaise {
     }
   }
 
-  /** What was proposed may yet take effect; this node will not hear of it. */
+  /** Fails the pending request with an unknown outcome, since its entry may still be committed. */
   leadershipEnded(): void {
     if (this.pending === undefined) return;
     const { caller, requestId } = this.pending;
@@ -106,7 +106,7 @@ export class FormatRaise {
     this.checkMembers(level);
   }
 
-  /** All other members, whether they vote or not: none may be left behind. */
+  /** Checks all other members, including learners. */
   private checkMembers(level: number): void {
     const { nodeId, view, peers } = this.context;
     const missing: string[] = [];

@@ -1,9 +1,10 @@
-// Reads that may take more than a plain get: ranges, counts, large values, ways far back in history. Few
-// run at once, so what they hold in memory is bounded; each works in pieces, whose bytes are known before
-// they are read and counted for the node as a whole; pieces take turns within slices of the loop; the others
-// wait, callers in turns. None begins while its caller's connection has no room for what it would bring: then
-// it has read nothing yet. Must answer each read once, and let go of a read at its deadline, or when its
-// caller is gone, between two pieces.
+// Schedules reads that cost more than a plain get: ranges, counts, large values and old revisions.
+//
+// Few run at once, which bounds their memory. Each runs in pieces whose size is known in advance and charged
+// to a node-wide budget. Pieces run round-robin within time slices, and waiting reads start round-robin by
+// caller. A read does not start while its caller's send buffer is full, so it holds no data while it waits.
+// Every read gets exactly one response, and is aborted between pieces if its deadline passes or its caller
+// disconnects.
 
 import type { Clock, Done, Millis, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -14,9 +15,9 @@ export interface HeavyRead {
   readonly caller: Caller;
   readonly requestId: number;
   readonly deadlineMs: Millis;
-  /** Begins it. `pace` is asked between its pieces; `ended` is called once its answer is given. */
+  /** Starts the read. It calls `pace` between pieces, and `ended` after it has responded. */
   begin(pace: Pace, ended: () => void): void;
-  /** It was not begun, and will not be. */
+  /** Rejects a read that has not started. */
   refuse(error: KvorumError): void;
 }
 
@@ -26,21 +27,22 @@ export interface HeavyReadsOptions {
   readonly sliceMs: Millis;
 }
 
-/** Running at once, and of one caller. Each may hold a page and what it reads for it, 2 MiB. */
+/** Concurrent reads per node and per caller. Each may hold 2 MiB: a page and the records read to build it. */
 const runningMax = 16;
 const callerRunningMax = 4;
 
 /**
- * Read from the store at once for all of them together; one larger piece is allowed. The log is synced by the
- * same few threads, and what comes back is checked in the loop: both must not wait behind megabytes.
+ * Bytes being read from the store at once, over all reads. A single larger piece is allowed. Log syncs share
+ * the small thread pool and results are verified on the event loop, so neither may queue up after megabytes
+ * of reads.
  */
 const readingBytesMax = 2 * 1_048_576;
 
-/** Waiting to begin, and of one caller. */
+/** Queued reads per node and per caller. */
 export const heavyWaitingMax = 65_536;
 export const callerHeavyWaitingMax = 32_768;
 
-/** How often those that wait are looked at: for their deadlines. */
+/** How often the deadlines of queued reads are checked. */
 const waitCheckMs = 50;
 
 interface Piece {
@@ -49,14 +51,15 @@ interface Piece {
   readonly goOn: Done;
 }
 
-/** What one caller has here. */
+/** One caller's queued and running reads. */
 interface Line {
   readonly caller: Caller;
   waiting: HeavyRead[];
   running: number;
 }
 
-// Made once: all reads of a connection may be refused in one turn, and a stack for each would hold up all.
+// Shared instances: all reads of a connection may be rejected in one tick, and capturing a stack trace for
+// each would block the event loop.
 const gaveUp = new KvorumError('ABORTED', 'the client gave up');
 const notInTime = new KvorumError('TIMEOUT', 'the read was not done in time; ask for less at a time');
 const readTooSlowly = new KvorumError(
@@ -66,7 +69,7 @@ const readTooSlowly = new KvorumError(
 
 export class HeavyReads {
   private readonly options: HeavyReadsOptions;
-  /** In the order of their turns. */
+  /** In round-robin order. */
   private readonly lines = new Map<Caller, Line>();
   private runningCount = 0;
   private waitingCount = 0;
@@ -89,7 +92,7 @@ export class HeavyReads {
     return this.waitingCount;
   }
 
-  /** Begins it when its turn comes. Refuses it with `OVERLOADED` when too many wait. */
+  /** Queues the read, or rejects it with `OVERLOADED` if the queue is full. */
   add(read: HeavyRead): void {
     let line = this.lines.get(read.caller);
     if (this.waitingCount >= heavyWaitingMax) return refuseFull(read, heavyWaitingMax, 'on this node');
@@ -106,7 +109,7 @@ export class HeavyReads {
     this.watchWaiting();
   }
 
-  /** End of a turn, or a connection has drained: there may be room again. */
+  /** Retries the queued reads. Called at the end of a tick and when a connection has drained. */
   roomMayHaveCome(): void {
     if (this.waitingCount > 0) this.scheduleBegin();
   }
@@ -116,7 +119,7 @@ export class HeavyReads {
     if (this.checkTimer !== undefined) this.options.timers.clear(this.checkTimer);
   }
 
-  /** In a turn of its own: what was answered before has been sent, and counts as sent. */
+  /** Deferred to a new tick, so that earlier responses have been sent and count against the send buffers. */
   private scheduleBegin(): void {
     if (this.isBeginDue || this.halted) return;
     this.isBeginDue = true;
@@ -126,7 +129,7 @@ export class HeavyReads {
     });
   }
 
-  /** One of each caller, in turns, as long as there are places. */
+  /** Starts one read per caller, round-robin, until `runningMax` is reached. */
   private beginSome(): void {
     let begun: number;
     do {
@@ -138,7 +141,7 @@ export class HeavyReads {
         if (read === undefined || line.running >= callerRunningMax || line.caller.roomBytes <= 0) continue;
         line.waiting.shift();
         this.waitingCount--;
-        // Whoever had a turn is the last of the next round.
+        // Move this caller to the end of the round-robin order.
         this.lines.delete(line.caller);
         this.lines.set(line.caller, line);
         this.begin(line, read);
@@ -185,7 +188,7 @@ export class HeavyReads {
     });
   }
 
-  /** Pieces in the order in which they came: each read has one at most, so they take turns. */
+  /** Runs pieces in FIFO order. Each read has at most one piece queued, so the reads alternate. */
   private slice(): void {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
@@ -196,14 +199,14 @@ export class HeavyReads {
     for (let nowMs = startedMs; at < pieces.length && nowMs - startedMs < sliceMs; nowMs = clock.nowMs()) {
       const piece = pieces[at++] as Piece;
       const why = whyUnwanted(piece.read, nowMs);
-      // Whoever reads nothing passes those that have no room; nobody else does, so each gets it in the end.
+      // Only a zero-byte piece may overtake pieces that wait for the byte budget, so none starves.
       const isNext = piece.bytes === 0 || (kept.length === 0 && this.hasRoomFor(piece.bytes));
       if (why === undefined && !isNext) kept.push(piece);
       else piece.goOn(why);
     }
     const left = pieces.slice(at);
     this.pieces = [...kept, ...left, ...this.pieces];
-    // Those that were looked at wait until something was read.
+    // Pieces that wait for the byte budget are retried when a store read finishes.
     if (this.pieces.length > kept.length) this.schedulePiece();
   }
 
@@ -211,11 +214,11 @@ export class HeavyReads {
     return this.readingBytes === 0 || this.readingBytes + bytes <= readingBytesMax;
   }
 
-  /** Refuses those at the head of the line that nobody waits for any more. */
+  /** Rejects the cancelled and expired reads at the head of the queue. */
   private dropUnwanted(line: Line): void {
     const nowMs = this.options.clock.nowMs();
     const kept = line.waiting.findIndex((read) => whyUnwanted(read, nowMs) === undefined);
-    // Nearly always: a long line is not copied for each read that begins.
+    // The common case. It avoids copying a long queue for each read that starts.
     if (kept === 0) return;
     this.refuseSome(line, kept < 0 ? line.waiting : line.waiting.slice(0, kept), nowMs);
     line.waiting = kept < 0 ? [] : line.waiting.slice(kept);

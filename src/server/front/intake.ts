@@ -1,60 +1,63 @@
-// What clients say, handled in slices: one message can hold tens of thousands of requests, and the loop must
-// get control back long before they are all begun. What a turn has no room for waits, connections in turns;
-// the socket of one that has much waiting is paused, so that the rest waits with its sender. Must keep the
-// order within a connection, and handle nothing of one that is gone.
+// Schedules incoming client frames in slices. One message can hold tens of thousands of requests, and
+// handling them all at once would block the event loop. Frames beyond a tick's budget are queued and served
+// round-robin by connection. A connection with a long queue is paused, which applies backpressure to the
+// client. Frames of one connection stay in order, and none is handled after it has closed.
 
 import type { Timers } from '../../base/env.js';
 import type { ClientFrame } from '../../wire/clients/requests.js';
 import { openClientMessage } from '../../wire/clients/request-codec.js';
 import type { OpenMessage } from '../../wire/messages.js';
 
-/** Handled in one turn: a millisecond or two on a machine that is not busy. */
+/** Frames handled per tick: one or two milliseconds of work on an idle machine. */
 export const turnFramesMax = 1_024;
-/** Of one connection that waits, before it is the next one's turn. */
+/** Frames handled for one connection before moving on to the next. */
 const shareFrames = 128;
-/** Unpacking so many frames takes as long as handling one. */
+/** Decoding this many frames costs as much as handling one. */
 const unpackedFrames = 8;
-/** A message up to this size is handled whole: it has no more frames than a turn. */
+/** A message up to this size is handled in one go. It cannot hold more frames than a tick's budget. */
 const smallBytesMax = 4_096;
-/** Larger messages that are unpacked and not at their end: unpacked they take many times their bytes. */
+/**
+ * Large messages that may be decoded but only partly handled. A decoded message takes many times its wire
+ * size.
+ */
 const begunMax = 16;
-/** With more than this waiting of a connection nothing more is taken from it. */
+/** A connection with more queued bytes than this is paused. */
 const waitingBytesMax = 16_384;
 
 export interface Speaker {
-  /** Nothing more of it is handled. */
+  /** The connection has closed, so its remaining frames are dropped. */
   readonly isGone: boolean;
 }
 
 export interface IntakeOptions<Connection extends Speaker> {
   readonly timers: Timers;
   handle(from: Connection, frame: ClientFrame): void;
-  /** Something in a message is wrong, or failed. Ends the connection, or the node. */
+  /** A message was malformed or its handler threw. Closes the connection, or stops the node. */
   failed(from: Connection, error: unknown): void;
-  /** So many bytes of it wait: no more should come before `resume`. */
+  /** Stops reading from the connection until `resume`. `waitingBytes` is the size of its queue. */
   pause(from: Connection, waitingBytes: number): void;
   resume(from: Connection): void;
 }
 
-/** What has arrived of one connection and is not handled. */
+/** The messages received on one connection and not handled yet. */
 interface Inbox {
   readonly messages: Uint8Array[];
   bytes: number;
   isPaused: boolean;
-  /** Of the first message, when it was begun. */
+  /** The decoded frames of the first message, once it has been started. */
   frames: OpenMessage<ClientFrame> | undefined;
   at: number;
 }
 
 export class Intake<Connection extends Speaker> {
   private readonly options: IntakeOptions<Connection>;
-  /** Frames that may still be handled in this turn. */
+  /** The remaining frame budget of this tick. */
   private room = turnFramesMax;
-  /** In the order of their turns. */
+  /** In round-robin order. */
   private readonly inboxes = new Map<Connection, Inbox>();
   private begun = 0;
   private isSliceDue = false;
-  /** Which messages the next slice begins with: small or large ones. */
+  /** Whether the next slice serves small messages before large ones. */
   private isSmallNext = true;
 
   constructor(options: IntakeOptions<Connection>) {
@@ -67,12 +70,12 @@ export class Intake<Connection extends Speaker> {
     else this.keep(from, message);
   }
 
-  /** What this turn has brought was sent on. */
+  /** Resets the frame budget. Called when the tick's responses are flushed. */
   turnEnded(): void {
     this.room = turnFramesMax;
   }
 
-  /** The connection is gone, and with it what waits. */
+  /** Drops the queue of a closed connection. */
   forget(from: Connection): void {
     const inbox = this.inboxes.get(from);
     if (inbox === undefined) return;
@@ -100,7 +103,7 @@ export class Intake<Connection extends Speaker> {
     }
     inbox.messages.push(message);
     inbox.bytes += message.length;
-    // A large message that comes alone is handled as far as there is room: most are over then.
+    // Start on a large message at once if nothing is queued before it. Most finish within the budget.
     if (inbox.messages.length === 1 && this.room > 0) this.workOff(from, inbox, 0);
     if (!this.inboxes.has(from)) return;
     this.scheduleSlice();
@@ -121,8 +124,8 @@ export class Intake<Connection extends Speaker> {
   }
 
   /**
-   * Who has sent little is not behind those who have sent much. In turns, since either kind may come without
-   * end and leave no room for the other.
+   * Serves small and large messages in separate rounds, so small ones do not wait for large ones. The kind
+   * that goes first alternates, because an endless flow of either could use up the whole budget.
    */
   private slice(): void {
     const isSmallFirst = this.isSmallNext;
@@ -135,18 +138,18 @@ export class Intake<Connection extends Speaker> {
     } while (this.room < before);
   }
 
-  /** Each connection whose next message is small, or large, gets its share as long as there is room. */
+  /** Gives one share of the budget to each connection whose next message is of the given size class. */
   private goRound(isSmall: boolean): void {
     for (const [from, inbox] of [...this.inboxes]) {
       if (this.room <= 0) return;
       if ((inbox.messages[0]?.length ?? 0) <= smallBytesMax !== isSmall) continue;
       this.workOff(from, inbox, Math.max(0, this.room - shareFrames));
-      // Whoever had a turn is the last of the next round.
+      // Move this connection to the end of the round-robin order.
       if (this.inboxes.delete(from)) this.inboxes.set(from, inbox);
     }
   }
 
-  /** Handles what waits of a connection as long as there is more room than `roomLeft`. */
+  /** Handles a connection's queued frames until the budget falls to `roomLeft`. */
   private workOff(from: Connection, inbox: Inbox, roomLeft: number): void {
     try {
       while (this.room > roomLeft && !from.isGone) {
@@ -162,7 +165,7 @@ export class Intake<Connection extends Speaker> {
     }
   }
 
-  /** Whether the message is at its end. */
+  /** Returns whether the message was handled completely. */
   private handleSome(from: Connection, inbox: Inbox, message: Uint8Array, roomLeft: number): boolean {
     if (inbox.frames === undefined) {
       if (this.begun >= begunMax) return false;
@@ -177,7 +180,7 @@ export class Intake<Connection extends Speaker> {
       this.room--;
       this.options.handle(from, frames.frameAt(inbox.at++));
     }
-    // The last frame may have ended the connection, and what was begun of it is forgotten.
+    // The last frame may have closed the connection, in which case `forget` has already cleaned up.
     if (from.isGone) return false;
     inbox.frames = undefined;
     this.begun--;

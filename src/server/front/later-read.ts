@@ -1,5 +1,5 @@
-// A read of one key that was too much to be done at once: a large value, or a long way back in history. As a
-// heavy read it has its turn, and room in its connection. Must give its answer once, and none after a halt.
+// Runs a single-key read as a heavy read when it is too costly to do inline, because the value is large or
+// the revision is old. The result is delivered exactly once, and never after a halt.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Millis } from '../../base/env.js';
@@ -15,13 +15,13 @@ export interface LaterRead {
   readonly requestId: number;
   readonly deadlineMs: Millis;
   readonly key: ByteString;
-  /** 0: now. */
+  /** 0 means the latest revision. */
   readonly revision: Revision;
-  /** Called once: with the record at the revision that was read, or with why there is none. */
+  /** Called once, with the record and the revision that was read, or with an error. */
   give(error: Error | undefined, revision: Revision, record: KeyRecord | undefined): void;
 }
 
-/** A range that is one key. */
+/** Query options for a range of one key. */
 const onePage = {
   limit: 1,
   reverse: false,
@@ -51,7 +51,8 @@ export function heavyReadOf(
         if (!isHalted()) asked.give(error, at, record);
         ended();
       };
-      // Not at once: the next one would begin in the same turn, before this answer counts as sent.
+      // Go through `pace` first. Otherwise the next read would start in the same tick, before this response
+      // counts against the send buffer.
       pace((error) => (error === undefined ? read(pace, give) : give(error, 0, undefined)), 0);
     },
     refuse: (error) => asked.give(error, 0, undefined),

@@ -1,5 +1,4 @@
-// What there is of leases, for people and for clients that look after one. Must tell nobody of a lease that
-// he may not use.
+// Builds the responses that list leases and their keys. A principal sees only the leases that it may use.
 
 import { KvorumError } from '../../base/errors.js';
 import type { StateMachine } from '../../kv/state-machine.js';
@@ -12,13 +11,10 @@ import { anonymous, type Principal } from './caller.js';
 type LeaseState = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
 type Lease = NonNullable<ReturnType<StateMachine['leasesAfter']>>[number];
 
-/** Leases that are looked at before those of others among them are left out. */
+/** Leases fetched per batch, before those of other principals are filtered out. */
 const lookedAtOnce = 1_000;
 
-/**
- * Those that the principal may use. `undefined`: it cannot be told before the entry that is being applied is
- * done.
- */
+/** Lists the leases that the principal may use. Returns `undefined` while an entry is partly applied. */
 export function leasesAnswer(
   state: LeaseState,
   frame: LeasesRequest,
@@ -41,7 +37,10 @@ export function leasesAnswer(
   }
 }
 
-/** As `leasesAnswer`. Throws LEASE_NOT_FOUND, or DENIED for somebody else's. */
+/**
+ * Lists a lease's keys. Returns `undefined` while an entry is partly applied. Throws `LEASE_NOT_FOUND`, or
+ * `DENIED` for another principal's lease.
+ */
 export function leaseKeysAnswer(
   state: LeaseState,
   frame: LeaseKeysRequest,

@@ -1,5 +1,5 @@
-// What the format level of the cluster does not know yet: how the door finds it, before it gets into the log,
-// and how its caller is told. What is in the log is judged in apply (kv/execute.ts), by the same numbers.
+// Rejects commands that the cluster's format level does not support, before they enter the log. Apply
+// (kv/execute.ts) checks logged commands against the same levels.
 
 import { KvorumError } from '../../base/errors.js';
 import { isBySlot, type ClientCommand } from '../../kv/commands.js';
@@ -7,8 +7,9 @@ import { newestPartOf, type LaterPart, type LevelledKind, type Software } from '
 import { anonymous, type Caller } from './caller.js';
 
 /**
- * Why a command cannot be taken at this level of the state; `undefined` when it can. `isNewest`: no higher
- * one was acknowledged, which a new leader knows only when it has applied all that was committed before it.
+ * Returns the error for a command that this format level does not support, or `undefined`. `isNewest` means
+ * that no higher level has been acknowledged. A new leader knows that only after it has applied everything
+ * committed before its term.
  */
 export function refuseByLevel(
   command: ClientCommand,
@@ -16,8 +17,8 @@ export function refuseByLevel(
   isNewest: boolean,
   { commandLevels }: Software,
 ): KvorumError | undefined {
-  // Its client was told the slot, so the level was raised and this node is behind, even where it takes its
-  // level for the newest: it was replaced, and has not heard of it. `UNSUPPORTED` would end the write.
+  // The client was given a slot, so the level has been upgraded and this node is stale. That holds even with
+  // `isNewest`: the node may have been deposed without noticing. `UNSUPPORTED` would fail the write for good.
   if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
     const fact = `a session by slot needs format level ${commandLevels.sessionSlot}`;
     return new KvorumError('UNAVAILABLE', `${fact}, and this node is still at ${formatLevel}; try again`);
@@ -31,9 +32,9 @@ export function refuseByLevel(
 }
 
 /**
- * Why a caller with a name has to try again; `undefined`: he has not. `isNewest`: as above. A new leader does
- * not know yet whether commands may say in whose name they are sent, and one that does not say it would be
- * refused its caller's own session.
+ * Returns a retryable error for an authenticated caller while the format level is unconfirmed, or
+ * `undefined`. See `refuseByLevel` for `isNewest`. A new leader does not know yet whether commands carry
+ * their principal, and a command without one would be denied access to its caller's own session.
  */
 export function refuseUnnamed(
   { principal }: Pick<Caller, 'principal'>,
@@ -46,7 +47,9 @@ export function refuseUnnamed(
   return new KvorumError('UNAVAILABLE', `${fact}: the leader is new; try again`);
 }
 
-/** Both at the door and in apply: the cluster must be raised before it takes this. */
+/**
+ * The error for a command that needs a format upgrade, whether it was detected before proposing or in apply.
+ */
 export function unsupported(part: LevelledKind): KvorumError {
   const fact = `the format level of the cluster does not know ${wordsFor(part)} yet`;
   const advice = 'run kvorum upgrade once every member runs the newer version';

@@ -41,7 +41,7 @@ class LocalLink implements StreamCaller {
   readonly address: string;
   readonly knowsSlots: boolean;
   readonly knowsHealth: boolean;
-  /** By an id of this link, so that a caller that reuses an id still gets one response per request. */
+  /** Keyed by an internal id, so that a caller that reuses an id still gets one response per request. */
   readonly pending = new Map<number, Pick<RequestFrame, 'kind' | 'requestId'>>();
   readonly streamIds = new Set<number>();
   lastRequestId = 0;

@@ -1,6 +1,6 @@
-// Writes on their way into the log: gathered while a turn runs, put into entries, and remembered until
-// their entry is applied. A write whose entry is lost to another leader is answered `NOT_LEADER`; the
-// client sends it again with the same session stamp, so it still happens once.
+// Tracks writes from arrival to apply: collects them during a tick, batches them into log entries, and
+// matches results to callers. If another leader overwrites the entry, the write fails with `NOT_LEADER`. The
+// client retries with the same session header, so the write is still applied once.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import type { LogIndex, Term } from '../../raft/types.js';
@@ -10,7 +10,7 @@ import { stampBytes } from '../../wire/commands/stamp.js';
 import { entryLimits } from '../../wire/limits.js';
 import { anonymous, type Caller } from './caller.js';
 
-/** One write, checked, as bytes for the log and decoded for this node's own apply. */
+/** A validated write, both encoded (for the log) and decoded (for this node's own apply). */
 export interface PendingWrite {
   readonly caller: Caller;
   readonly requestId: number;
@@ -35,20 +35,20 @@ export interface ProposalLimits {
   readonly pendingCommandBytesMax: number;
 }
 
-/** What one proposal may hold: its sync and its way to the peers must stay far below an election timeout. */
+/** Bytes per proposal. Syncing and replicating it must take much less than an election timeout. */
 const proposalBytesMax = 2 * 1_048_576;
 
 export class Proposals {
   private readonly limits: ProposalLimits;
   private readonly principalLevel: number;
   private gathered: PendingWrite[] = [];
-  /** By the index of their entry. */
+  /** Keyed by log index. */
   private readonly inFlight = new AscendingMap<InFlight>();
-  /** Of all writes gathered or in flight: what the limits count. */
+  /** Totals over all queued and in-flight writes, checked against the limits. */
   private commands = 0;
   private bytes = 0;
 
-  /** `principalLevel`: the format level from which on commands say in whose name they were sent. */
+  /** `principalLevel` is the first format level at which commands carry their principal. */
   constructor(limits: ProposalLimits, principalLevel: number) {
     this.limits = limits;
     this.principalLevel = principalLevel;
@@ -66,7 +66,7 @@ export class Proposals {
     return this.gathered.length > 0;
   }
 
-  /** False when the limits do not allow one more; then nothing was kept. */
+  /** Returns false, without queuing the write, if a limit is reached. */
   add(write: PendingWrite): boolean {
     if (this.commands >= this.limits.pendingCommandsMax) return false;
     if (this.commands > 0 && this.bytes + write.bytes.length > this.limits.pendingCommandBytesMax)
@@ -78,8 +78,8 @@ export class Proposals {
   }
 
   /**
-   * Puts what has gathered into few entries, up to `proposalBytesMax` of them; the rest stays gathered.
-   * `formatLevel`: of the state that they are for.
+   * Packs up to `proposalBytesMax` of the queued writes into as few entries as possible, encoded for
+   * `formatLevel`. The rest stays queued.
    */
   takeBatches(formatLevel: number, stamp: () => EntryTimes): Batch[] {
     const batches: Batch[] = [];
@@ -116,18 +116,21 @@ export class Proposals {
     return batches;
   }
 
-  /** The core took the batches, as consecutive entries from `firstIndex`. */
+  /** Records that the Raft core appended the batches as consecutive entries from `firstIndex`. */
   appended(batches: readonly Batch[], term: Term, firstIndex: LogIndex): void {
     batches.forEach((batch, offset) => this.inFlight.set(firstIndex + offset, { term, batch }));
   }
 
-  /** The batch of an entry if it is this node's own: saves decoding it again. */
+  /** The batch of an entry that this node proposed, which saves decoding the entry. */
   batchOf(index: LogIndex, term: Term): Batch | undefined {
     const found = this.inFlight.get(index);
     return found?.term === term ? found.batch : undefined;
   }
 
-  /** The entry was applied: hands each write its result. A write of another entry at that index was lost. */
+  /**
+   * Passes each write of an applied entry its result. The result is `undefined` if another leader's entry
+   * replaced it.
+   */
   applied(
     index: LogIndex,
     term: Term,
@@ -143,7 +146,7 @@ export class Proposals {
     });
   }
 
-  /** Gives up writes that were refused or whose fate is not this node's to know any more. */
+  /** Releases writes that were rejected, or whose outcome this node will not learn. */
   drop(batches: readonly Batch[], answer: (write: PendingWrite) => void): void {
     for (const batch of batches) {
       for (const write of batch.writes) {
@@ -153,9 +156,7 @@ export class Proposals {
     }
   }
 
-  /**
-   * Leadership is lost: nothing that waits here will be heard of. `sent`: the write is in the log already.
-   */
+  /** Releases all writes after leadership is lost. `sent` means that the write is already in the log. */
   dropAll(answer: (write: PendingWrite, sent: boolean) => void): void {
     const gathered = this.gathered;
     this.gathered = [];
@@ -174,7 +175,10 @@ export class Proposals {
   }
 }
 
-/** The write with the name of its caller, as every member reads it from the log; none for `anonymous`. */
+/**
+ * Attaches the caller's principal, so that the command equals what other members decode from the log.
+ * Anonymous writes are unchanged.
+ */
 function named(write: PendingWrite): PendingWrite {
   const { caller, requestId, bytes, command } = write;
   const { session, operation, guard } = command;

@@ -1,6 +1,6 @@
-// Reads. A linearizable read joins the next ReadIndex round of this node, whoever leads (§6.4), and is
-// answered from the local state once that has been applied far enough. Nothing is answered from a state
-// older than its level allows.
+// Serves reads. A linearizable read joins this node's next ReadIndex round (§6.4), on the leader or a
+// follower, and is served from local state once that index is applied. No read sees state older than its
+// consistency level allows.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
@@ -36,9 +36,11 @@ interface Read {
   readonly caller: Caller;
   readonly frame: ReadFrame;
   readonly deadlineMs: Millis;
-  /** From then on it is not this node that it waits for. */
+  /** A read that still waits at this time is rejected, so that the client can try another node. */
   readonly refuseAtMs: Millis;
-  /** Nobody was asked whether this node leads: its lease must hold when the answer leaves. */
+  /**
+   * Confirmed by the leader lease rather than a quorum. The lease must still hold when the response is sent.
+   */
   isByLease: boolean;
 }
 
@@ -49,7 +51,7 @@ interface Round {
   readonly startedMs: Millis;
 }
 
-/** A round that is confirmed and not reached. */
+/** A confirmed round whose read index is not applied yet. */
 interface Behind {
   readonly readIndex: LogIndex;
   readonly round: Round;
@@ -61,55 +63,53 @@ export interface ReadsOptions {
   readonly timers: NodeTimers;
   readonly pendingReadsMax: number;
   readonly sliceMs: Millis;
-  /** Random, so that an answer meant for an earlier process of this node is not taken for one of this. */
+  /**
+   * Random, so that a response meant for an earlier process of this node is not mistaken for a current one.
+   */
   readonly firstRequestId: number;
   /**
-   * Asks the core for a ReadIndex; `confirm` or `fail` follows. `mayUseLease`: a leader with a lease may
-   * confirm it at once.
+   * Requests a ReadIndex from the Raft core. `confirm` or `fail` follows. With `mayUseLease`, a leader that
+   * holds its lease may confirm immediately.
    */
   requestReadIndex(requestId: number, mayUseLease: boolean): void;
-  /** Whether this node leads, and nobody else can, as far as clocks tell now. */
+  /** Whether this node holds the leader lease now. */
   holdsLease(): boolean;
-  /** There is a round to begin: call `flush` at the end of this turn. */
+  /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }
 
-/**
- * A value up to this size is read for its answer at once, and so much of values in one turn; whatever is more
- * waits for its turn, and for room in its connection.
- */
+/** Size limits for values read inline, per value and per tick. Anything more becomes a heavy read. */
 const smallValueBytes = 16_384;
 const turnValueBytesMax = 1_048_576;
 
 /**
- * Reads that wait for a revision this node has not reached: they must not use up the places of all others.
+ * Reads that may wait for a revision this node has not reached. The limit keeps them from using up
+ * `pendingReadsMax`.
  */
 const revisionWaitersMax = 1_024;
-/** Of one caller: a quarter. */
+/** The same limit per caller: a quarter of the node's. */
 const callerRevisionWaitersMax = 256;
 
 /**
- * Reads that wait for so long are refused: for their index, as while this node waits for a snapshot; or for a
- * leader to confirm them, as when its disk hangs and nothing leaves it. Another node need not be like that,
- * and gets what is left of the time of the request: about half of it.
+ * A read is rejected after waiting this long for its index (say, during a snapshot transfer) or for the
+ * leader's confirmation (say, when a disk hangs). The wait is also capped at half the request's timeout,
+ * which leaves the other half for a healthier node.
  */
 const waitMsMax = 3_000;
-/**
- * The same for a revision, where nothing else is waited for: a follower in good order is a moment behind.
- */
+/** The same limit for a read that waits only for a revision. A healthy follower lags only briefly. */
 const revisionWaitMsMax = 500;
 
-/** How often waiting reads are looked at. */
+/** How often the deadlines of waiting reads are checked. */
 const waitCheckMs = 50;
 
 export class Reads {
   private readonly options: ReadsOptions;
   private gathered: Read[] = [];
-  /** Of these a lease is enough. */
+  /** Reads for which the leader lease is enough. */
   private gatheredForLease: Read[] = [];
   private readonly rounds = new AscendingMap<Round>();
   private lastRequestId: number;
-  /** Confirmed, but the state machine is not there yet. */
+  /** Confirmed rounds whose read index is not applied yet. */
   private waitingForIndex: Behind[] = [];
   private waitingForRevision: Read[] = [];
   private readonly revisionWaitersOf = new Map<Caller, number>();
@@ -117,14 +117,11 @@ export class Reads {
   private readyPosition = 0;
   private readonly heavyReads: HeavyReads;
   readonly transactions: TransactionAnswers;
-  /** Left of `turnValueBytesMax` in this turn. */
+  /** What remains of `turnValueBytesMax` in this tick. */
   private turnRoomBytes = turnValueBytesMax;
   private pending = 0;
   private answeredByLease = 0;
-  /**
-   * When the newest round that this node's state has reached was begun: its state is at least as new as
-   * that.
-   */
+  /** The start time of the newest round whose index is applied. The local state is at least this fresh. */
   private freshAsOfMs = -Infinity;
   private scheduled = false;
   private revisionTimer: TimerHandle | undefined;
@@ -148,7 +145,7 @@ export class Reads {
     return this.pending;
   }
 
-  /** Reads so far for whose answer nobody was asked. */
+  /** The number of reads served under the leader lease, without a quorum round. */
   get leaseReads(): number {
     return this.answeredByLease;
   }
@@ -179,7 +176,7 @@ export class Reads {
     into.push(read);
   }
 
-  /** Begins one ReadIndex round for all reads gathered in this turn that need one. */
+  /** Starts one ReadIndex round for all reads of this tick that need one. */
   flush(): void {
     this.turnRoomBytes = turnValueBytesMax;
     this.heavyReads.roomMayHaveCome();
@@ -230,7 +227,7 @@ export class Reads {
     }
   }
 
-  /** The state machine has reached `index`. */
+  /** Called when the state machine has applied `index`. */
   reached(index: LogIndex): void {
     if (this.waitingForIndex.length > 0) {
       const waiting = this.waitingForIndex;
@@ -248,7 +245,7 @@ export class Reads {
     this.schedule();
   }
 
-  /** A connection has room again. */
+  /** Called when a connection's send buffer has drained. */
   drained(): void {
     this.heavyReads.roomMayHaveCome();
   }
@@ -260,7 +257,7 @@ export class Reads {
     if (this.waitingTimer !== undefined) this.options.timers.clear(this.waitingTimer);
   }
 
-  /** Looks after what waits for a leader or for the state machine, until nothing does. */
+  /** Keeps a timer running to expire reads, as long as any wait for confirmation or for apply. */
   private watchWaiting(): void {
     if (this.waitingTimer !== undefined || this.halted) return;
     if (this.rounds.size === 0 && this.waitingForIndex.length === 0) return;
@@ -289,7 +286,7 @@ export class Reads {
     });
   }
 
-  /** Refuses the reads of the round that have waited long enough. Whether none is left. */
+  /** Rejects the round's overdue reads. Returns true if that empties the round. */
   private refuseLate(round: Round, fact: () => string): boolean {
     const nowMs = this.options.clock.nowMs();
     const late = round.reads.filter(({ refuseAtMs }) => refuseAtMs <= nowMs);
@@ -301,7 +298,10 @@ export class Reads {
     return round.reads.length === 0;
   }
 
-  /** `serializable` always; `bounded` when a round that began recently enough has been reached. */
+  /**
+   * Whether the read can skip ReadIndex: always if `serializable`, and if `bounded` when the local state is
+   * fresh enough.
+   */
   private mayAnswerNow(frame: ReadFrame): boolean {
     switch (frame.consistency.kind) {
       case 'serializable':
@@ -321,7 +321,7 @@ export class Reads {
     for (const read of round.reads) this.ready.push(read);
   }
 
-  /** What can be read is read at the end of the turn. `isLong`: others are let through first. */
+  /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
   private schedule(isLong = false): void {
     if (this.scheduled || this.halted || this.readyPosition >= this.ready.length) return;
     this.scheduled = true;
@@ -338,7 +338,7 @@ export class Reads {
     const startedMs = clock.nowMs();
     for (let count = 1; this.readyPosition < this.ready.length; count++) {
       this.execute(this.ready[this.readyPosition++] as Read);
-      // Reading the clock for each of many short reads would cost as much as the reads.
+      // Reading the clock after every short read would cost as much as the reads.
       if (count % 16 === 0 && clock.nowMs() - startedMs >= sliceMs) break;
     }
     if (this.readyPosition >= this.ready.length) {
@@ -385,7 +385,7 @@ export class Reads {
     }
   }
 
-  /** Looks at all leases, or sorts all keys of one: one after the other, with others in between. */
+  /** Lease queries scan all leases or sort all keys of one, so they are scheduled as heavy reads. */
   private executeLeases(
     read: Read,
     answerOf: (state: StateMachine, principal: Principal) => ReadAnswer | undefined,
@@ -407,7 +407,7 @@ export class Reads {
     });
   }
 
-  /** `undefined`: it cannot be told before more has been applied. */
+  /** If `answerOf` returns `undefined`, the read is retried after more has been applied. */
   private finishOrWait(read: Read, answerOf: () => ReadAnswer | undefined): void {
     let answer: ReadAnswer | undefined;
     try {
@@ -429,7 +429,7 @@ export class Reads {
     return failed(frame, 'COMPACTED', message);
   }
 
-  /** What of a value may be read at once; more waits for its turn. */
+  /** Reads a key inline if it fits the size limits. Otherwise returns `'heavy'`. */
   readNow(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
     const bytesMax = Math.min(smallValueBytes, this.turnRoomBytes);
     const record = this.options.stateMachine.getWithin(key, revision, bytesMax);
@@ -439,7 +439,7 @@ export class Reads {
     return record;
   }
 
-  /** One key at a revision, for which `readNow` had no room, to whoever it is for. */
+  /** Schedules a single-key read for which `readNow` returned `'heavy'`. */
   readLater(asked: LaterRead): void {
     this.heavyReads.add(heavyReadOf(asked, this.options.stateMachine, () => this.halted));
   }
@@ -494,7 +494,7 @@ export class Reads {
     });
   }
 
-  /** Until more has been applied. */
+  /** Parks the read until more has been applied. */
   private awaitRevision(read: Read): void {
     if (this.options.clock.nowMs() >= read.refuseAtMs) {
       const { revision } = this.options.stateMachine;
@@ -524,8 +524,8 @@ export class Reads {
 
   private finish(read: Read, answer: ReadAnswer): void {
     if (read.isByLease) {
-      // Looked at again after the state was read: however long that took, the answer is the newest there is.
-      // Otherwise it is read once more, and the others are asked.
+      // Check the lease again after reading the state: if it still holds, the result is current however long
+      // the read took. Otherwise repeat the read with a quorum round.
       if (!this.options.holdsLease()) {
         read.isByLease = false;
         this.gather(read, this.gathered);
@@ -542,9 +542,7 @@ function failed(frame: ReadFrame, code: string, message: string): ReadAnswer {
   return errorAnswer(frame.requestId, code, message);
 }
 
-/**
- * An error of the request goes to the client; anything else is a bug or a failing store and stops the node.
- */
+/** Turns a request's error into a response. Bugs and store failures are rethrown and stop the node. */
 function refused(frame: ReadFrame, error: unknown): ReadAnswer {
   if (!KvorumError.is(error) || isDamage(error)) throw error;
   return failed(frame, error.code, error.message);

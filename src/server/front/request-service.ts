@@ -62,11 +62,14 @@ export class RequestService {
     });
   }
 
-  /** End of a turn: what gathered goes into the log and into one ReadIndex round. */
+  /**
+   * Called at the end of a tick: proposes the queued writes and starts one ReadIndex round for the queued
+   * reads.
+   */
   flush(): void {
-    // Commit when idle, batch when busy: what arrives while the log syncs becomes the next entry, and costs
-    // one sync, one message to each peer and one acknowledgement, however many writes it holds. One unit at a
-    // time, and a bounded one, also keeps a busy disk from looking like one that hangs.
+    // Group commit: writes that arrive while the log syncs become the next entry, which costs one sync, one
+    // message per peer and one acknowledgement however many writes it holds. Keeping to one bounded WAL write
+    // at a time also stops a busy disk from looking hung.
     if (this.proposals.hasGathered && !this.replica.isLogBusy()) this.propose();
     this.reads.flush();
     this.statuses.flush();
@@ -85,7 +88,7 @@ export class RequestService {
     this.formatRaise.leadershipEnded();
   }
 
-  /** Whoever leads next knows what becomes of them. */
+  /** Fails all pending writes. Only the next leader will know their outcome. */
   dropWrites(): void {
     this.proposals.dropAll((write, sent) => this.requests.answerLostLeadership(write, sent));
   }
@@ -112,7 +115,8 @@ export class RequestService {
   private refuseWrite(command: ClientCommand, caller: Caller): KvorumError | undefined {
     if (!this.replica.acceptsWrites()) return this.replica.notLeader();
     const { stateMachine, software, formatLevel, raft } = this.replica.context;
-    // What was committed before its term, a leader has applied once it has applied an entry of that term.
+    // Once a leader has applied an entry of its own term, it has applied everything committed in earlier
+    // terms.
     const isNewest = stateMachine.appliedTerm === raft.currentTerm;
     return (
       refuseByLevel(command, formatLevel, isNewest, software) ??

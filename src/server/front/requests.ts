@@ -49,27 +49,27 @@ export interface RequestsOptions {
   readonly clock: Clock;
   readonly statuses: Statuses;
   readonly openings: SessionOpenings;
-  /** Why writes cannot be taken now; `undefined` when they can. */
+  /** The error that prevents this write now, or `undefined`. */
   refuseWrite(command: ClientCommand, caller: Caller): KvorumError | undefined;
-  /** As the entry that was applied last has left it; `undefined`: the session has none. */
+  /** The session's slot as of the last applied entry, or `undefined` if it has none. */
   slotOf(sessionId: SessionId): SessionSlot | undefined;
-  /** Answers when the level is raised, or why it is not. */
+  /** Responds once the format level is upgraded, or with an error. */
   raiseFormat(caller: Caller, frame: RaiseFormatRequest): void;
-  /** Answers who the members are, or when they have changed. */
+  /** Responds with the member list, or once the membership change is done. */
   members(caller: Caller, frame: MembersRequest | ChangeMemberRequest | JoinRequest): void;
-  /** The store is damaged: the node may answer for nothing any more. */
+  /** Stops the node because its store is corrupt. */
   damaged(error: Error): void;
-  /** There are writes to propose: call `propose` at the end of this turn. */
+  /** Requests that the queued writes be proposed at the end of this tick. */
   wake(): void;
 }
 
 /**
- * Raises of the format level looked at in one second: an operator sends one, and each refusal is a line of
- * the log.
+ * Format upgrade requests accepted per second. An operator needs only one, and each rejection writes a log
+ * line.
  */
 const secondRaisesMax = 4;
 
-/** How long the answer to a conflict waits for its turn, and for its client to read what came before. */
+/** How long a conflict response with a large value may wait in the heavy-read queue. */
 const conflictWaitMsMax = 5_000;
 
 export class Requests {
@@ -116,15 +116,17 @@ export class Requests {
   }
 
   /**
-   * The write's entry was applied with this result; or was lost, and never will be. Called while entries are
-   * applied, which must not notice when an answer cannot be made.
+   * Responds to a write whose entry was applied, or was overwritten if `result` is `undefined`. Runs during
+   * apply, so a failure to build the response must not throw.
    */
   answerWrite(write: PendingWrite, result: CommandResult | undefined): void {
     const answer = this.answerTo(write, result);
     if (answer !== undefined) write.caller.answer(answer);
   }
 
-  /** The write cannot be followed up here. `sent`: it is in the log and may yet take effect. */
+  /**
+   * Fails a write after leadership was lost. `sent` means that it is in the log and may still take effect.
+   */
   answerLostLeadership(write: PendingWrite, sent: boolean): void {
     const { caller, requestId } = write;
     const message = 'this node stopped leading before the write was decided; the next leader knows';
@@ -132,7 +134,7 @@ export class Requests {
     caller.answer(errorAnswer(requestId, 'NOT_LEADER', message, outcome));
   }
 
-  /** The core did not take the write; nothing was appended. */
+  /** Fails a write that the Raft core rejected. Nothing was appended. */
   answerRefused(write: PendingWrite, error: KvorumError): void {
     this.refuse(write.caller, write.requestId, error);
   }
@@ -182,7 +184,7 @@ export class Requests {
     }
   }
 
-  /** `undefined`: it follows when there is room for it. */
+  /** Returns `undefined` if the response needs a heavy read and will be sent later. */
   private answerTo(write: PendingWrite, result: CommandResult | undefined): AnswerFrame | undefined {
     const { requestId } = write;
     if (result === undefined) {
@@ -196,8 +198,8 @@ export class Requests {
   }
 
   /**
-   * Tells the slot to whoever named his session by the id, and was answered with an outcome of it: he may use
-   * the session. An error, or an answer that has to wait, leaves that to the next one.
+   * Adds the session's slot to the response if the client identified its session by id. Only an applied write
+   * proves that the caller may use the session, so errors and deferred responses leave this to a later write.
    */
   private withSlot(
     { caller, command }: PendingWrite,
@@ -218,14 +220,14 @@ export class Requests {
   }
 
   /**
-   * The condition did not hold. The key is told as it was when that was judged, at `revision`: the same
-   * answer for the first and for every repeated request. A large value is read when there is room for it.
+   * Builds the response to a failed condition. It carries the key as of `revision`, when the condition was
+   * evaluated, so every retry gets the same response. A large value is fetched as a heavy read.
    */
   private conflictAnswer(write: PendingWrite, result: CommandResult): WriteAnswer | undefined {
     const { caller, requestId, command } = write;
     const { revision, count } = result;
     const key = soleKeyOf(command.operation);
-    // At revision 0 there was nothing, and for a reader 0 is now.
+    // The store was empty at revision 0, and a read at 0 would mean the latest revision.
     const isAbsent = key === undefined || revision === 0;
     const current = isAbsent ? undefined : this.currentAt(key, revision);
     const code = 'CONFLICT' as const;
@@ -234,7 +236,7 @@ export class Requests {
       if (error === undefined) {
         caller.answer({ kind: 'written', requestId, code, revision, count, current: record });
       } else if (KvorumError.is(error) && !isDamage(error)) {
-        // Not executed, which stays so: whoever asks again gets the answer.
+        // The write was not executed and never will be. A retry gets the conflict response.
         caller.answer(errorAnswer(requestId, 'OVERLOADED', `a conflict: ${error.message}`));
       } else {
         caller.answer(this.unanswerable(requestId, error));
@@ -245,7 +247,7 @@ export class Requests {
     return undefined;
   }
 
-  /** Nothing when history was compacted since. */
+  /** Returns `undefined` if the revision has been compacted. */
   private currentAt(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
     try {
       return this.options.reads.readNow(key, revision);
@@ -255,7 +257,9 @@ export class Requests {
     }
   }
 
-  /** What its steps gave follows, when it is more than can be read at once. */
+  /**
+   * Returns `undefined` if the step results are too large to read inline. The response is then sent later.
+   */
   private transactionAnswer(
     { caller, requestId, command }: PendingWrite,
     result: CommandResult,
@@ -267,7 +271,7 @@ export class Requests {
     this.options.reads.transactions.ofOutcome({ caller, requestId }, operation, outcome, (error, answer) => {
       let given = answer;
       if (error !== undefined) {
-        // It was done; whoever asks again with the same stamp gets the answer.
+        // The transaction was applied. A retry with the same session header gets its response.
         const message = `the transaction was done, and its answer has to wait: ${error.message}`;
         const canWait = KvorumError.is(error) && !isDamage(error);
         given = canWait
@@ -328,7 +332,7 @@ export class Requests {
   }
 }
 
-/** What is well formed, and cannot be meant. */
+/** Rejects a well-formed transaction that puts a key and writes it again. */
 function checkSense(operation: ClientOperation): void {
   if (operation.kind !== 'transaction') return;
   const key = keyWrittenTwice(operation);
@@ -349,15 +353,15 @@ function tooLarge({ operation }: ClientCommand, count: number): string {
   return `the transaction touches ${count} keys or more; its limits are ${keys}, ${uses}, and ${read}; do it in parts`;
 }
 
-/** The lease that an operation was refused for. */
+/** The lease that caused the operation to be rejected. */
 function leaseOf(operation: ClientOperation, { count, path = '' }: CommandResult): LeaseId {
   const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : operation;
   return step !== undefined && 'leaseId' in step ? (step.leaseId ?? 0) : 0;
 }
 
 /**
- * The session or a lease belongs to somebody else. Where it is the session, the outcome of earlier copies is
- * `unknown`: only its owner is told what became of them.
+ * Builds the error for a session or lease that belongs to another principal. For a session the outcome is
+ * `unknown`, because only its owner may learn what happened to earlier attempts.
  */
 function denied(requestId: number, operation: ClientOperation, result: CommandResult): ErrorAnswer {
   const isPlanned = result.path !== undefined;
@@ -371,7 +375,7 @@ function denied(requestId: number, operation: ClientOperation, result: CommandRe
   return errorAnswer(requestId, 'DENIED', `${what} belongs to somebody else; nothing was changed`);
 }
 
-/** Which lease, and what is wrong with it. */
+/** The error message for `LEASE_NOT_FOUND` or `LEASE_LIMIT`. */
 function leaseRefusal(
   operation: ClientOperation,
   code: 'LEASE_NOT_FOUND' | 'LEASE_LIMIT',
@@ -396,7 +400,7 @@ function guardFailed({ guard }: ClientCommand): string {
   return `${fact} revision ${guard?.createRevision} any more; nothing was changed`;
 }
 
-/** Which step of a transaction cannot be done, and why. */
+/** The error message for a transaction step that cannot be executed. */
 function impossible(operation: ClientOperation, { count, path = '' }: CommandResult): string {
   const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : undefined;
   if (step?.kind === 'mutate') {

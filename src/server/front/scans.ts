@@ -1,5 +1,5 @@
-// Reads of more than one key or version, from the frame that asks for them to the answer: each is a heavy
-// read.
+// Executes the reads that cover several keys or versions (range, count, history, changes) and builds their
+// responses. Each runs as a heavy read.
 
 import { assertNever } from '../../base/assert.js';
 import type { Pace, StateMachine } from '../../kv/state-machine.js';

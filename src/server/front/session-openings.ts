@@ -1,26 +1,25 @@
-// Sessions that clients open: the cluster holds a limited number of them, for as long as a session's life,
-// and whoever took them all would lock out everybody who wants to write. So one connection, and one
-// address, may open a share of them within that life; all of that is the leader's to count. Only a write
-// with the first sequence opens a session: no other comes here.
+// Limits how many sessions one connection or address may open per session TTL. The cluster's session table is
+// bounded, so a client that filled it would block all other writers. The leader does the counting. Only a
+// write with sequence number 1 opens a session.
 
 import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type SessionId } from '../../kv/commands.js';
 import type { Caller } from './caller.js';
 
-/** A client opens one, and another one when that has expired or stands still. */
+/** A client normally opens one session, and another only when that one expires or gets stuck. */
 export const connectionOpeningsMax = 16;
 
 export interface SessionOpeningsOptions {
   readonly clock: Clock;
-  /** Percent of the cluster's sessions that one address may open within a session's life. */
+  /** The percentage of the cluster's session limit that one address may open per session TTL. */
   readonly addressPercent: number;
 }
 
 export class SessionOpenings {
   private readonly clock: Clock;
   private readonly addressMax: number;
-  /** Since then: begins anew after a session's life. */
+  /** The start of the counting window, which lasts one session TTL. */
   private sinceMs = -Infinity;
   private ofConnection = new WeakMap<Caller, Set<SessionId>>();
   private readonly ofAddress = new Map<string, number>();
@@ -31,8 +30,8 @@ export class SessionOpenings {
   }
 
   /**
-   * Counts the session, unless this connection has asked for it before: a write is sent again until it is
-   * decided. Throws `OVERLOADED` when it is one too many; then nothing was counted.
+   * Counts the session, unless this is a retry on the same connection. Throws `OVERLOADED`, without counting,
+   * if a limit is reached.
    */
   claim(caller: Caller, sessionId: SessionId): void {
     const nowMs = this.clock.nowMs();

@@ -1,14 +1,13 @@
-// Requests for the status of a node. It is made once for all who ask in a turn, and a turn answers a bounded
-// number of them: asking is cheap, and a status is not. Must never let one caller's questions hold up
-// anything but its own.
+// Serves status requests. They are cheap to send and costly to serve, so the status is computed once per tick
+// and each tick sends a bounded number of responses. One caller's requests never delay other work.
 
 import type { NodeHealth, NodeStatus } from '../../wire/clients/status.js';
 import { errorAnswer, type Caller } from './caller.js';
 
-/** Of one caller, waiting for their answer. */
+/** Pending status requests per caller. */
 const callerStatusesMax = 16;
 
-/** Answered in one turn: packing each takes some tens of microseconds. */
+/** Responses per tick. Encoding one takes tens of microseconds. */
 const turnStatusesMax = 32;
 
 interface Question {
@@ -19,7 +18,7 @@ interface Question {
 export interface StatusesOptions {
   status(): NodeStatus;
   health(): NodeHealth;
-  /** Somebody waits: call `flush` at the end of this turn. */
+  /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }
 
@@ -44,7 +43,7 @@ export class Statuses {
     this.waiting.push({ caller, requestId });
   }
 
-  /** End of a turn. */
+  /** Called at the end of a tick. */
   flush(): void {
     if (this.waiting.length === 0) return;
     let status: NodeStatus | undefined;

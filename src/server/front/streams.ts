@@ -1,8 +1,7 @@
-// Streams, the third class of client frames: many frames for one question, in order, for as long as both
-// sides want. A source is asked for its next frame only while the reader has credit and its connection has
-// room, so that nothing gathers for a slow reader: it is waited for, is never cut off, and holds up nobody.
-// Readers take turns, and so do the streams of one reader. Must never give a frame twice, out of order or
-// after the end.
+// Server-to-client streams with credit-based flow control. A source is polled for its next frame only while
+// the reader has credit and its send buffer has space. A slow reader therefore accumulates nothing, is never
+// disconnected, and does not delay others. Readers are served round-robin, as are the streams of one reader.
+// No frame is sent twice, out of order, or after the stream's end.
 
 import type { Clock, Millis, Report } from '../../base/env.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
@@ -14,37 +13,40 @@ import { isDamage, type Caller } from './caller.js';
 
 /** A caller that reads streams. */
 export interface StreamCaller extends Caller {
-  /** Takes frames in order. Never throws, and asks for no answer. */
+  /** Delivers frames in order. Never throws. */
   give(frames: readonly (StreamData | StreamEnd)[]): void;
 }
 
-/** Where the frames of one stream come from. */
+/** Produces the frames of one stream. */
 export interface StreamSource {
   /**
-   * The next frame: 1 to `wireLimits.streamPayloadBytesMax` bytes that do not change any more. `undefined`:
-   * there is none now, and `wake` follows. Takes no longer than a slice. A KvorumError ends the stream with
-   * its code.
+   * Returns the next payload: 1 to `wireLimits.streamPayloadBytesMax` bytes that are never modified
+   * afterwards. Returns `undefined` if there is none, and calls `wake` when there is. Must finish within one
+   * time slice. Throwing a `KvorumError` ends the stream with its code.
    */
   next(): Uint8Array | undefined;
-  /** Nobody reads on. Called once, and nothing after it. */
+  /** Called once when the stream is over. No call follows it. */
   close(): void;
 }
 
-/** The stream as its source sees it. Both may be called at any time, also after its end, without effect. */
+/**
+ * A source's handle on its stream. Both methods may be called at any time, and do nothing after the stream
+ * has ended.
+ */
 export interface StreamOut {
-  /** `next` has something to give. */
+  /** Signals that `next` has a frame to return. */
   wake(): void;
-  /** The stream ends after the frames given so far, one that `next` is about to return included. */
+  /** Ends the stream after the frames returned so far, including one that `next` is about to return. */
   end(code: ErrorCode | 'OK', message: string): void;
 }
 
-/** What streams can be of. */
+/** A kind of stream, such as watches or backups. */
 export interface StreamTopic {
-  /** A KvorumError, thrown, ends the stream before it begins. */
+  /** Throwing a `KvorumError` ends the stream before its first frame. */
   open(argument: Uint8Array, out: StreamOut, caller: Caller): StreamSource;
 }
 
-/** By the name that clients call them. */
+/** Topics by the name that clients use. */
 export type StreamTopics = Readonly<Record<string, StreamTopic>>;
 
 export interface StreamsOptions {
@@ -53,33 +55,33 @@ export interface StreamsOptions {
   readonly report: Report<NodeEvent>;
   readonly streamsMax: number;
   readonly sliceMs: Millis;
-  /** There is something to give: call `flush` at the end of this turn. */
+  /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }
 
-/** Bytes that all readers, one reader, and one stream of it get in a turn before others do. */
+/** Byte budgets per tick: for all readers together, for one reader, and for one stream. */
 const turnBytesMax = 1_048_576;
 const readerSliceBytes = 65_536;
 const streamSliceBytes = 16_384;
 
-/** What the frame around a payload takes, at most. */
+/** The maximum framing overhead per payload. */
 const frameBytes = 32;
 
 class Stream implements StreamOut {
   readonly id: number;
   readonly topic: string;
   readonly reader: Reader;
-  /** Below 0 after a frame that was larger than what was left. */
+  /** Negative after a frame that was larger than the remaining credit. */
   creditBytes: number;
   sequence = 0;
-  /** `undefined` until it is opened, and again once nothing is asked of it any more. */
+  /** `undefined` before the source is opened and after it is released. */
   source: StreamSource | undefined;
-  /** The source has nothing to give until it wakes the stream. */
+  /** The source has no frames until it calls `wake`. */
   isDry = false;
-  /** The source is at work: it is not released from under its own feet. */
+  /** A call into the source is in progress, so it must not be released now. */
   isAsking = false;
   ending: StreamEnd | undefined;
-  /** It has its place among those that wait for their turn. */
+  /** The stream is in its reader's queue. */
   isQueued = false;
   private readonly changed: (stream: Stream) => void;
 
@@ -91,7 +93,7 @@ class Stream implements StreamOut {
     this.changed = changed;
   }
 
-  /** Something can be given for it. */
+  /** Whether a frame may be ready to send. */
   get isReady(): boolean {
     return this.ending !== undefined || (this.source !== undefined && !this.isDry && this.creditBytes > 0);
   }
@@ -112,11 +114,11 @@ class Stream implements StreamOut {
 class Reader {
   readonly caller: StreamCaller;
   readonly streams = new Map<number, Stream>();
-  /** Those with a source. */
+  /** Streams that have a source. */
   openCount = 0;
-  /** Of all streams that it ever opened: their numbers ascend. */
+  /** The highest stream id that the caller has opened. Ids must ascend. */
   lastId = 0;
-  /** Streams that wait for their turn, in its order. */
+  /** Ready streams, in round-robin order. */
   queue: Stream[] = [];
   isQueued = false;
 
@@ -128,7 +130,7 @@ class Reader {
 export class Streams {
   private readonly options: StreamsOptions;
   private readonly readers = new Map<StreamCaller, Reader>();
-  /** Readers that wait for their turn, in its order. */
+  /** Readers with ready streams, in round-robin order. */
   private queue: Reader[] = [];
   private openCount = 0;
 
@@ -146,7 +148,7 @@ export class Streams {
     return (this.readers.get(caller)?.streams.size ?? 0) > 0;
   }
 
-  /** Throws `PROTOCOL` for what no client sends that follows the rules, with nothing changed. */
+  /** Throws `PROTOCOL`, with nothing changed, if the stream id does not ascend. */
   open(caller: StreamCaller, frame: OpenStream): void {
     const reader = this.readers.get(caller) ?? new Reader(caller);
     const { requestId } = frame;
@@ -154,11 +156,13 @@ export class Streams {
       const rule = `the numbers of streams ascend, and the last one was ${reader.lastId}`;
       throw new KvorumError('PROTOCOL', `stream ${requestId} cannot be opened: ${rule}`);
     }
-    // Those over the limit are told so; whoever does not read that either is not waited for.
+    // Streams over the limit stay until their error is sent. Disconnect a client that does not read even
+    // those.
     if (reader.streams.size >= 2 * caller.limits.streamsMax) {
       throw new KvorumError('OVERLOADED', `${reader.streams.size} streams wait for this client to read`);
     }
-    // Closed ones leave the queue at their turn, which never comes while the client does not read.
+    // Closed streams leave the queue only when it is served, which never happens while the client does not
+    // read.
     if (reader.queue.length >= 4 * caller.limits.streamsMax) {
       reader.queue = reader.queue.filter(({ id }) => reader.streams.has(id));
     }
@@ -169,7 +173,7 @@ export class Streams {
     this.openSource(stream, frame);
   }
 
-  /** The reader can take more. Throws `PROTOCOL` for more than a window, or for a stream never opened. */
+  /** Adds credit. Throws `PROTOCOL` if it exceeds the window or the stream was never opened. */
   credit(caller: StreamCaller, { requestId, bytes }: StreamCredit): void {
     const stream = this.find(caller, requestId);
     if (stream === undefined) return;
@@ -182,19 +186,19 @@ export class Streams {
     this.changed(stream);
   }
 
-  /** The reader wants no more. Throws `PROTOCOL` for a stream never opened. */
+  /** Closes a stream at the reader's request. Throws `PROTOCOL` if it was never opened. */
   close(caller: StreamCaller, { requestId }: CloseStream): void {
     const stream = this.find(caller, requestId);
     if (stream !== undefined) this.forget(stream);
   }
 
-  /** The connection of the caller has room again. */
+  /** Called when the caller's send buffer has drained. */
   drained(caller: StreamCaller): void {
     const reader = this.readers.get(caller);
     if (reader !== undefined) this.enqueue(reader);
   }
 
-  /** Nobody reads the caller's streams any more. */
+  /** Closes all streams of a caller that has disconnected. */
   release(caller: StreamCaller): void {
     const reader = this.readers.get(caller);
     if (reader === undefined) return;
@@ -202,7 +206,7 @@ export class Streams {
     for (const stream of reader.streams.values()) this.forget(stream);
   }
 
-  /** End of a turn: readers get their slices, one after the other, until the turn has had enough. */
+  /** Called at the end of a tick: serves readers in order until the tick's byte or time budget is spent. */
   flush(): void {
     if (this.queue.length === 0) return;
     const startedMs = this.options.clock.nowMs();
@@ -213,21 +217,20 @@ export class Streams {
       if (served > 0 && this.isSliceOver(startedMs)) break;
       bytes += this.serve(readers[served] as Reader, startedMs);
     }
-    // Whoever had no turn has the first of the next.
+    // Readers that were not served go first in the next tick.
     if (served < readers.length) this.queue = [...readers.slice(served), ...this.queue];
     if (this.queue.length > 0) this.options.wake();
   }
 
   /**
-   * Gives one slice to the streams of a reader, in turns, and no longer than the slice of the turn. Returns
-   * its bytes.
+   * Serves a reader's streams round-robin, within its byte budget and the time slice. Returns the bytes sent.
    */
   private serve(reader: Reader, startedMs: Millis): number {
     reader.isQueued = false;
     const { caller } = reader;
     if (reader.queue.length === 0) return 0;
     const roomBytes = caller.roomBytes;
-    // It has its next turn when it has drained, or when there is more for it: then it is looked at again.
+    // The reader is queued again when its buffer drains or it has new frames.
     if (roomBytes <= 0) return 0;
     const sliceBytes = Math.min(readerSliceBytes, roomBytes);
     const waiting = reader.queue;
@@ -248,7 +251,7 @@ export class Streams {
     return bytes;
   }
 
-  /** Takes frames of one stream, at least one if it has one. Returns their bytes. */
+  /** Pulls frames from one stream, at least one if available. Returns their size in bytes. */
   private pull(
     stream: Stream,
     sliceBytes: number,
@@ -281,7 +284,7 @@ export class Streams {
 
   private ask(stream: Stream): Uint8Array | undefined {
     stream.isAsking = true;
-    // Before it is asked: it may wake the stream while it answers.
+    // Set before the call, because the source may call `wake` from within `next`.
     stream.isDry = true;
     try {
       const payload = stream.source?.next();
@@ -313,7 +316,7 @@ export class Streams {
     this.changed(stream);
   }
 
-  /** Throws why the stream cannot be. */
+  /** Throws if the topic is unknown or a stream limit is reached. */
   private topicOf({ reader }: Stream, name: string): StreamTopic {
     const { topics, streamsMax } = this.options;
     const topic = Object.hasOwn(topics, name) ? topics[name] : undefined;
@@ -332,7 +335,7 @@ export class Streams {
     return topic;
   }
 
-  /** What a source throws ends its stream; only a damaged store ends the node. */
+  /** An exception from a source ends its stream. Only a corrupt or failing store stops the node. */
   private fail(stream: Stream, error: unknown): void {
     if (KvorumError.is(error)) {
       if (isDamage(error)) throw error;
@@ -349,11 +352,11 @@ export class Streams {
     if (reader === undefined || id > reader.lastId) {
       throw new KvorumError('PROTOCOL', `stream ${id} was never opened on this connection`);
     }
-    // Not there: it has ended, and the client did not know yet.
+    // A missing stream has ended, and the client did not know that yet.
     return reader.streams.get(id);
   }
 
-  /** Nothing more is given for the stream, and nothing more is asked of its source. */
+  /** Removes the stream. No more frames are sent for it or pulled from its source. */
   private forget(stream: Stream): void {
     stream.reader.streams.delete(stream.id);
     stream.ending = undefined;
@@ -374,7 +377,7 @@ export class Streams {
     }
   }
 
-  /** Gives the stream its place among those that wait, when there is something to give for it. */
+  /** Queues the stream if it is ready to send. */
   private readonly changed = (stream: Stream): void => {
     if (stream.isAsking) return;
     if (stream.ending !== undefined) this.releaseSource(stream);

@@ -1,6 +1,6 @@
-// Answers to transactions: what each step gave is read from history when the transaction is answered, at once
-// where it is little. Must say of one that took effect that it may have, whatever becomes of its answer: who
-// asks again is answered from the same history.
+// Builds transaction responses. Step results are read from history at response time, inline if they are
+// small. If that fails for an applied transaction, the error must never claim that it had no effect. A retry
+// gets its response from the same history.
 
 import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -24,7 +24,7 @@ export interface TransactionAnswersOptions {
   readonly clock: Clock;
   readonly readNow: ReadNow;
   addHeavy(read: HeavyRead): void;
-  /** Nobody is answered any more. */
+  /** Once halted, no responses are sent. */
   isHalted(): boolean;
 }
 
@@ -37,7 +37,7 @@ interface Asked {
 
 type Give = (error: Error | undefined, answer: AnswerFrame | undefined) => void;
 
-/** How long the answer to one that is done waits for its turn, and for its client to read. */
+/** How long the response to an applied transaction may wait in the heavy-read queue. */
 const answerWaitMsMax = 5_000;
 
 export class TransactionAnswers {
@@ -48,8 +48,8 @@ export class TransactionAnswers {
   }
 
   /**
-   * The answer to a transaction with this outcome; `give` is called once, perhaps before this returns. Where
-   * history was compacted since, the answer says which way it took, and nothing of its steps.
+   * Builds the response to an applied transaction. `give` is called once, possibly before this returns. If
+   * the revision has been compacted, the response has the branch taken but no step results.
    */
   ofOutcome(asked: Asked, operation: TransactionOperation, outcome: KeptResult, give: Give): void {
     const { requestId } = asked;
@@ -68,7 +68,7 @@ export class TransactionAnswers {
     }
   }
 
-  /** Judges and answers one that only reads, at the revision it asks for or the newest. */
+  /** Evaluates a read-only transaction at the requested revision, or at the latest. */
   ofReading(asked: Asked, deadlineMs: number, frame: ReadTransactionRequest, give: Give): void {
     const { requestId } = asked;
     const newest = this.options.stateMachine.revision;
@@ -86,7 +86,7 @@ export class TransactionAnswers {
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
       const reading = readTransaction(operation, revision, this.options.readNow);
       this.read(asked, deadlineMs, reading, (error, done) => {
-        // Whoever asks for the newest has not chosen the revision that was compacted meanwhile.
+        // The client asked for the latest revision, so start over if the one picked was compacted meanwhile.
         if (frame.revision === 0 && KvorumError.is(error, 'COMPACTED')) {
           begin();
           return;
@@ -98,7 +98,7 @@ export class TransactionAnswers {
     begin();
   }
 
-  /** Goes on with the reading as long as it asks for pages, which is a heavy read. */
+  /** Drives `reading` to completion. If it needs range pages, it continues as a heavy read. */
   private read<T>(
     { caller, requestId }: Asked,
     deadlineMs: number,

@@ -1,18 +1,21 @@
-// Whom this node keeps a link to: all with whom the cluster view says it has to do. Who is not among them any
-// more is dialed a while longer: it has to hear that, and an answer may be on its way.
+// Keeps the set of dialed peers in line with the cluster view. A removed member is dialed for a while longer,
+// so that it learns of its removal and responses in flight can arrive.
 
 import type { Millis, Network, NodeId, Timers } from '../../base/env.js';
 import type { Member } from '../../wire/clients/answers.js';
 
-/** As long as a leader goes on sending to who was removed (raft/membership.ts). */
+/** As long as a leader keeps sending to a removed member (raft/membership.ts). */
 const partingMs: Millis = 10_000;
 
-/** All other members, with where they are now. */
+/** All other members, with their current addresses. */
 interface OtherMembers {
   readonly others: readonly Member[];
 }
 
-/** The network closes a link that it dialed without a word when it is told to dial elsewhere. */
+/**
+ * When an address changes, the network closes the old link without a callback, so `Peers` must be notified
+ * directly.
+ */
 interface DialedPeers {
   leave(nodeId: NodeId): void;
   forget(nodeId: NodeId): void;
@@ -39,7 +42,7 @@ export class Dialing {
     this.peers = peers;
   }
 
-  /** Members may have come, gone or moved. */
+  /** Call after members were added, removed or moved. */
   update(): void {
     if (this.isOver) return;
     const { network, timers, view } = this;

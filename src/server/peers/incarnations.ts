@@ -1,29 +1,31 @@
-// Which process of each member this node hears: the one that proved itself last. A member whose disk was
-// damaged takes back what its earlier processes acknowledged: what they sent and what is still on its way
-// must not be heard after that. A proof answers a number that this node drew for the link, so its sender was
-// alive after that moment; a process that proves itself on a link whose number is older than another one's
-// proof may be the earlier of the two. Must never hear a process again that another one of the member has
-// followed: if it can prove itself later, two processes use one identity. Pure.
+// Decides which process (incarnation) of each member is current: the one that authenticated last. A member
+// that recovers from disk corruption retracts what its earlier processes acknowledged, so their messages
+// still in flight must be ignored from then on.
+//
+// A proof responds to a nonce that this node generated for the link, so its sender was alive after that
+// moment. If the nonce predates another process's proof, the sender may be the older of the two. A superseded
+// process is never accepted on an inbound link again: if it authenticates later, two live processes share one
+// identity. Pure.
 
 import type { NodeId } from '../../base/env.js';
 
 interface Heard {
-  /** The process that proved itself last. */
+  /** The process that authenticated last. */
   current: string;
-  /** When it did so last, counted as the challenges are. */
+  /** When it last authenticated, on the same logical clock as `challenge`. */
   provedAt: number;
-  /** What it has lost was taken back. */
+  /** Its earlier acknowledgements have been retracted. */
   wasReset: boolean;
-  /** Processes that others have followed, the newest last. */
+  /** Superseded processes, newest last. */
   readonly replaced: string[];
 }
 
-/** So many processes of a member are remembered after another one has followed. */
+/** Superseded processes remembered per member. */
 const replacedMax = 64;
 
 /**
- * `newer`: no link of another process of the member may be heard any more. `late`: this link says nothing
- * about which process is the living one; another one would. `twice`: two processes are alive.
+ * `known`: the current process. `newer`: a new process, so links of all others must be closed. `late`: this
+ * link is too old to show which process is alive, and a new link is needed. `twice`: two processes are alive.
  */
 export type ProvedStep = 'known' | 'newer' | 'late' | 'twice';
 
@@ -31,14 +33,14 @@ export class Incarnations {
   private readonly heardByPeer = new Map<NodeId, Heard>();
   private count = 0;
 
-  /** The moment at which a number for a new link is drawn. */
+  /** The logical time at which a new link's nonce is generated. */
   challenge(): number {
     return ++this.count;
   }
 
   /**
-   * A process has proved itself on a link of that challenge. `isDialed`: it answers at the member's address,
-   * which decides between two that are alive.
+   * Records that a process authenticated on a link challenged at `challengedAt`. `isDialed` means that it
+   * listens at the member's address, which breaks the tie between two live processes.
    */
   proved(nodeId: NodeId, incarnation: string, challengedAt: number, isDialed: boolean): ProvedStep {
     const heard = this.heardByPeer.get(nodeId);
@@ -63,7 +65,10 @@ export class Incarnations {
     return 'newer';
   }
 
-  /** Whether the member's process has lost something that was not taken back yet; true once for each. */
+  /**
+   * Whether the member's acknowledgements must be retracted because it lost data. True at most once per
+   * process.
+   */
   takesBack(nodeId: NodeId, catchingUp: boolean): boolean {
     const heard = this.heardByPeer.get(nodeId);
     if (heard === undefined || !catchingUp || heard.wasReset) return false;

@@ -1,4 +1,4 @@
-// What is known of one link between members, by who opened it.
+// The state of one link between members, outbound or inbound.
 
 import type { LinkId, NodeId } from '../../base/env.js';
 import type { Term } from '../../raft/types.js';
@@ -6,18 +6,19 @@ import type { PeerHello } from '../../wire/peers/frames.js';
 import type { Greeting } from '../../wire/peers/proof-input.js';
 
 /**
- * `hello`: nothing was said. `proof`: the other side has to prove itself. `empty`: one of the two nodes is
- * part of no cluster, so there is nothing to prove. `proved`: a member.
+ * The handshake stage. `hello`: waiting for the hello. `proof`: waiting for the other side's proof. `empty`:
+ * one of the nodes has no cluster yet, so there is nothing to prove. `proved`: the other side is an
+ * authenticated member.
  */
 export type Stage = 'hello' | 'proof' | 'empty' | 'proved';
 
 export interface PeerLink {
   readonly link: LinkId;
-  /** When the own nonce was drawn, as Incarnations counts. */
+  /** When this side's nonce was generated, on the logical clock of `Incarnations`. */
   readonly challengedAt: number;
   stage: Stage;
   greeting: Greeting | undefined;
-  /** Which process is at the other end; empty until it has proved it. */
+  /** The process at the other end. Empty until it has authenticated. */
   incarnation: string;
 }
 
@@ -25,17 +26,17 @@ export interface Outbound extends PeerLink {
   readonly peer: NodeId;
   readonly hello: PeerHello;
   formatLevelMax: number;
-  /** In stage `empty`: of the folder at the other end. */
+  /** The instance id of the other side's data directory. Set in stage `empty`. */
   instanceId: string;
 }
 
 export interface Inbound extends PeerLink {
-  /** Said, and proved in stage `proved` only. */
+  /** The id that the other side claims. Authenticated only in stage `proved`. */
   peer: NodeId | undefined;
-  /** Of the other side's hello, when it is part of no cluster. */
+  /** The nonce of the other side's hello, if that node has no cluster yet. */
   nonce: Uint8Array | undefined;
-  /** No message with a term above this was looked at. */
+  /** A message with a higher term than this triggers the term check. */
   termMax: Term;
-  /** That the other side named when it greeted. */
+  /** The term that the other side stated in its handshake. */
   termGreeted: Term;
 }

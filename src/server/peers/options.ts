@@ -1,5 +1,5 @@
-// What the links between members need of their node: what it is now, its judgement of others, and who hears
-// what comes over them.
+// What `Peers` needs from its node: the local identity, checks on other nodes, and handlers for incoming
+// frames.
 
 import type { Entropy, Network, NodeId, Report, Timers } from '../../base/env.js';
 import type { Message } from '../../raft/messages.js';
@@ -15,42 +15,45 @@ export interface PeersOptions {
   readonly timers: Timers;
   readonly entropy: Entropy;
   /**
-   * Members show certificates of the cluster of this name, each with its own id; `undefined`: they show
-   * none.
+   * The cluster name that peer certificates must carry, along with the peer's id. `undefined` if peers use no
+   * certificates.
    */
   readonly certifiedCluster: string | undefined;
-  /** What this node is now. While it changes, no link of before may stand: `reconnectAll`. */
+  /** This node's current identity. When it changes, call `reconnectAll` so that no older link survives. */
   own(): OwnSide;
-  /** Judges what anybody may say. A refusal closes the link, its words go to the other side. */
+  /**
+   * Validates an unauthenticated hello. A rejection closes the link, and its message is sent to the other
+   * side.
+   */
   judgeHello(hello: PeerHello): PeerRefusal | undefined;
-  /** Judges a member that proved itself, as `judgeHello` does. */
+  /** Validates an authenticated member, in the same way as `judgeHello`. */
   judge(peer: ProvedPeer): PeerRefusal | undefined;
-  /** A member proved itself just now. `hasLost`: it takes back what it acknowledged before. */
+  /** A member has just authenticated. `hasLost` means that it retracts its earlier acknowledgements. */
   heard(peer: ProvedPeer, hasLost: boolean): void;
-  /** Who answers at the peer's address is part of no cluster, as this node; until `emptyGone`. */
+  /** The node at the peer's address has no cluster yet, like this one. Holds until `emptyGone`. */
   empty(hello: PeerHello): void;
   emptyGone(peer: NodeId): void;
-  /** Who answers at the peer's address turns this node, which is part of no cluster, away. */
+  /** The node at a peer's address rejected this node, which has no cluster yet. */
   turnedAway(refusal: PeerRefusal): void;
-  /** A member that has proved itself says that this one was removed. */
+  /** An authenticated member reports that this node was removed. */
   removed(): void;
-  /** This node, part of no cluster, is told of one by who answers at the peer's address. */
+  /**
+   * The node at the peer's address sent its cluster's bootstrap record to this node, which has no cluster
+   * yet.
+   */
   formation(peer: NodeId, frame: PeerFormation): void;
-  /** What makes the node of this folder a member; `undefined`: it is none yet. */
+  /** The frame that makes the node with this instance id a member, or `undefined` if it is not one yet. */
   formationFrame(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerFormation | undefined;
-  /** Messages may flow to the peer: both are members of the same formed cluster. */
+  /** Messages can be sent to the peer: both nodes are members of the same bootstrapped cluster. */
   up(peer: NodeId): void;
   down(peer: NodeId): void;
-  /** The peer is heard, and has not answered at its address for a while. */
+  /** The peer has a link to this node, but has been unreachable at its own address for a while. */
   unreached(peer: NodeId): void;
   currentTerm(): Term;
   message(message: Message): void;
-  /**
-   * A frame of a snapshot, from a peer that is a member of the same formed cluster. What it throws closes
-   * the link.
-   */
+  /** Handles a snapshot frame from an authenticated member. An exception closes the link. */
   snapshot(peer: NodeId, frame: SnapshotFrame): void;
   stateHash(peer: NodeId, frame: StateHashFrame): void;
-  /** There is something to send: call `flush` at the end of this turn. */
+  /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }

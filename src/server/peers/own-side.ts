@@ -1,5 +1,5 @@
-// What a node is on its links to others, and the frames and proofs that follow from it. Must never put more
-// into a hello than anybody may know.
+// This node's identity on peer links, and the handshake frames and proofs built from it. A hello is sent
+// before authentication, so it must contain only public information.
 
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -9,7 +9,7 @@ import { proofInput, type Greeting, type PeerClaim } from '../../wire/peers/proo
 import { ownVersions } from '../../wire/versions.js';
 import type { ClusterSecret } from './secret.js';
 
-/** Part of no cluster yet. */
+/** A node that has no cluster yet. */
 export interface UnformedSide {
   readonly kind: 'unformed';
   readonly nodeId: NodeId;
@@ -29,13 +29,13 @@ export interface MemberSide {
 
 export type OwnSide = UnformedSide | MemberSide;
 
-/** A member that has proved itself, and what it says of itself. */
+/** An authenticated member and its claims about itself. */
 export interface ProvedPeer extends PeerClaim {
   readonly nodeId: NodeId;
   readonly formatLevelMax: number;
 }
 
-/** The hello to `to`, with a nonce that was never used. */
+/** Builds the hello for node `to`. The nonce must be fresh. */
 export function helloOf(own: OwnSide, to: NodeId, nonce: Uint8Array): PeerHello {
   return {
     kind: 'hello',
@@ -50,7 +50,7 @@ export function helloOf(own: OwnSide, to: NodeId, nonce: Uint8Array): PeerHello 
   };
 }
 
-/** Of two members. */
+/** The handshake transcript of two members, which their proofs cover. */
 export function greetingOf({ formation }: MemberSide, dialer: PeerHello, acceptor: PeerHello): Greeting {
   return {
     clusterId: formation.clusterId,
@@ -61,24 +61,24 @@ export function greetingOf({ formation }: MemberSide, dialer: PeerHello, accepto
   };
 }
 
-/** What an accepting member adds to its hello. */
+/** The proof that an accepting member adds to its hello. */
 export function firstProof({ secret }: MemberSide, greeting: Greeting): Uint8Array {
   return secret.prove(proofInput('acceptor', greeting, undefined));
 }
 
-/** Throws `IDENTITY` unless the hello that answers proves that its sender is a member. */
+/** Throws `IDENTITY` unless the acceptor's hello proves that it is a member. */
 export function checkFirstProof({ secret }: MemberSide, greeting: Greeting): void {
   const { proof, nodeId } = greeting.acceptor;
   if (proof !== undefined && secret.isProof(proof, proofInput('acceptor', greeting, undefined))) return;
   throw unproven(`who answers at the address of node ${nodeId}`);
 }
 
-/** The claim of this node, proved for one side of the greeting. */
+/** This node's claim, authenticated for one side of the handshake. */
 export function proofOf({ secret, claim }: MemberSide, side: 'dialer' | 'acceptor', of: Greeting): PeerProof {
   return { kind: 'proof', ...claim, proof: secret.prove(proofInput(side, of, claim)) };
 }
 
-/** Throws `IDENTITY` unless the claim is that of a member, made for this link and side. */
+/** Throws `IDENTITY` unless a member made the claim for this link and this side. */
 export function checkProof(
   { secret }: MemberSide,
   side: 'dialer' | 'acceptor',
@@ -89,7 +89,7 @@ export function checkProof(
   throw unproven(`who came in the name of node ${greeting[side].nodeId}`);
 }
 
-/** Who has proved the claim, as it said it. */
+/** Combines a peer's hello and its authenticated claim. */
 export function provedPeer({ nodeId, formatLevelMax }: PeerHello, claim: PeerProof): ProvedPeer {
   const { incarnation, formatLevel, currentTerm, catchingUp } = claim;
   const { members, membersIndex, areMembersDecided } = claim;

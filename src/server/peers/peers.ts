@@ -1,14 +1,17 @@
-// The links between members. Each node keeps one link of its own to every peer and speaks only on that one;
-// on the links that peers opened it listens. A link carries nothing before both sides have proved that they
-// know the secret of the cluster, and only what comes over the newest link of a member's living process is
-// heard, so a message from an earlier one never arrives.
+// Links between members. Each node dials every peer and sends only on that link; on inbound links it only
+// receives. A link carries no messages until both sides have proved that they know the cluster secret. Only
+// the newest link of a member's current process is read, so a message from an earlier process is never
+// delivered.
 //
-//   dialing            hello ────────────► proof ──────────► messages
-//   accepting                 hello, proof ────► proof
+// The handshake:
+// 1. The dialer sends its hello.
+// 2. The acceptor sends its hello with a first proof.
+// 3. The dialer sends its claim and proof.
+// 4. The acceptor sends its claim and proof, and the dialer can start sending messages.
 //
-// The accepting side proves first, and neither says anything of itself before the other has proved itself:
-// who dials a member, or answers at its address, learns no more than a name and numbers that were drawn for
-// that link. Nodes that are part of no cluster have nothing to prove; see server/life/forming.ts.
+// Neither side reveals its state before the other has authenticated. An attacker that dials a member or
+// listens at its address learns only a node id and that link's nonces. Nodes without a cluster have nothing
+// to prove; see server/life/forming.ts.
 
 import { assertNever } from '../../base/assert.js';
 import { isSameBytes } from '../../base/bytes.js';
@@ -47,17 +50,20 @@ import { asError, refuseAddressee, refuseIdentity, refuseTwin, secondHello } fro
 import type { MemberSide, ProvedPeer } from './own-side.js';
 import type { PeersOptions } from './options.js';
 
-/** A link on which nobody proves who it is takes the place of one that would. */
+/** Limits how long a link can occupy a slot without authenticating. */
 export const greetingTimeoutMs = 5_000;
-/** Who is heard and cannot be reached for so long greets again. */
+/** A peer that has an inbound link but is unreachable for this long must repeat its handshake. */
 const unreachedMsMax = 10_000;
 const notGreeted = 'who it is was not said and proved in time';
-/** A member is told of the cluster with so many of the newest links in its name. */
+/**
+ * A bootstrap frame echoes the nonces of at most this many of the newest inbound links that claim the peer's
+ * id.
+ */
 const echoesMax = 16;
 /**
- * So far may a message's term be ahead of all that its sender greeted with and this node knows: terms grow
- * by one with an election, and what is further ahead is rather a wrong bit. A member that is really there
- * says so, proved, when it greets again.
+ * How far a message's term may exceed both this node's term and the term in the sender's handshake. Terms
+ * grow by one per election, so a larger jump is probably a bit flip. A member that really is that far ahead
+ * states its term, authenticated, in its next handshake.
  */
 export const termJumpMax = 1_000_000;
 
@@ -73,7 +79,7 @@ export class Peers {
   private readonly outboundByPeer = new Map<NodeId, Outbound>();
   private readonly outboundByLink = new Map<LinkId, Outbound>();
   private readonly inboundByLink = new Map<LinkId, Inbound>();
-  /** The newest proved link from each peer: the only one that is heard. */
+  /** The newest authenticated inbound link of each peer. Messages are accepted only on this one. */
   private readonly inboundByPeer = new Map<NodeId, Inbound>();
   private readonly catchingUp = new Set<NodeId>();
   private readonly outboxes = new Map<NodeId, (PeerRaft | StateHashFrame)[]>();
@@ -82,14 +88,14 @@ export class Peers {
     this.options = options;
   }
 
-  /** Whether messages can flow to the peer now. */
+  /** Whether messages can be sent to the peer now. */
   isUp(peer: NodeId): boolean {
     return this.outboundByPeer.get(peer)?.stage === 'proved';
   }
 
   /**
-   * The highest format level that the process knows which answers at the peer's address now; `undefined`
-   * while none is connected, or while another process than that one is heard: one of the two is gone.
+   * The highest format level that the process at the peer's address supports. `undefined` if it is not
+   * connected, or if the inbound link belongs to a different process, since one of the two is then stale.
    */
   formatLevelMaxOf(peer: NodeId): number | undefined {
     const outbound = this.outboundByPeer.get(peer);
@@ -98,18 +104,18 @@ export class Peers {
     return outbound?.stage === 'proved' && !isOther ? outbound.formatLevelMax : undefined;
   }
 
-  /** Whether its disk was damaged, and it has no vote until it has everything back. */
+  /** Whether the peer is recovering from disk corruption, and so does not vote. */
   isCatchingUp(peer: NodeId): boolean {
     return this.catchingUp.has(peer);
   }
 
-  /** For people: the host that a member speaks from, over the link that it opened. */
+  /** The source host of the peer's inbound link. For diagnostics only. */
   cameFrom(peer: NodeId): string | undefined {
     const inbound = this.inboundByPeer.get(peer);
     return inbound === undefined ? undefined : this.options.network.originOf(inbound.link)?.address;
   }
 
-  /** For people: links by who opened them, and what has not left yet. */
+  /** Link counts by direction, and unsent bytes. For diagnostics only. */
   get figures(): PeerFigures {
     let waitingBytes = 0;
     for (const link of this.outboundByLink.keys()) waitingBytes += this.options.network.bufferedBytes(link);
@@ -175,12 +181,12 @@ export class Peers {
     if (inbound !== undefined) this.forgetInbound(inbound);
   }
 
-  /** Queues a message; dropped when there is no link, which the core copes with. */
+  /** Queues a message. It is dropped if there is no link, which Raft tolerates. */
   send(message: Message): void {
     this.queue(message.to, { kind: 'raft', message });
   }
 
-  /** As `send`. */
+  /** Queues a state hash, like `send`. */
   sendStateHash(peer: NodeId, frame: StateHashFrame): void {
     this.queue(peer, frame);
   }
@@ -197,8 +203,8 @@ export class Peers {
   }
 
   /**
-   * Sends a frame of a snapshot at once, in a message of its own. False when there is no link to
-   * the peer or it takes no more now: the frame is dropped.
+   * Sends a snapshot frame immediately, in its own message. Returns false and drops the frame if the link is
+   * down or full.
    */
   sendSnapshot(peer: NodeId, frame: SnapshotFrame): boolean {
     const outbound = this.outboundByPeer.get(peer);
@@ -234,20 +240,20 @@ export class Peers {
     }
   }
 
-  /** Members have come: who is empty and waits may be one of them. */
+  /** Call after members were added: a connected node that has no cluster yet may be one of them. */
   tellNewcomers(): void {
     if (this.options.own().kind !== 'member') return;
     for (const { peer, stage } of this.outboundByPeer.values())
       if (stage === 'empty') this.tellFormation(peer);
   }
 
-  /** What was dialed is not where the peer is now. */
+  /** Closes the outbound link because the peer's address has changed. */
   leave(peer: NodeId): void {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound !== undefined) this.close(outbound.link, 'the peer is somewhere else');
   }
 
-  /** The peer is no member any more: nothing is heard of it. */
+  /** Closes both links of a peer that is no longer a member. */
   forget(peer: NodeId): void {
     this.leave(peer);
     this.catchingUp.delete(peer);
@@ -255,12 +261,12 @@ export class Peers {
     if (inbound !== undefined) this.close(inbound.link, 'this node is no member any more');
   }
 
-  /** Whoever is heard greets again, and says what is so now. */
+  /** Closes the authenticated inbound links, so that each peer repeats its handshake with current claims. */
   hearAnew(reason: string): void {
     for (const { link } of [...this.inboundByPeer.values()]) this.close(link, reason);
   }
 
-  /** Closes every link, so that all say hello again. The network dials again by itself. */
+  /** Closes every link to force new handshakes. The network redials automatically. */
   reconnectAll(reason: string): void {
     for (const link of [...this.outboundByLink.keys(), ...this.inboundByLink.keys()])
       this.close(link, reason);
@@ -281,7 +287,7 @@ export class Peers {
     return stage === 'empty' && nonce !== undefined && this.options.own().kind === 'unformed';
   }
 
-  // ---- greetings
+  // ---- handshake
 
   private receiveGreeting(link: LinkId, frame: GreetingFrame): void {
     const outbound = this.outboundByLink.get(link);
@@ -313,7 +319,7 @@ export class Peers {
         return;
       }
       case 'refusal':
-        // Only words to a member: whatever they say, it goes by what it finds out itself.
+        // A member does not act on an unauthenticated rejection. It only logs the message.
         if (this.options.own().kind === 'unformed') this.options.turnedAway(frame);
         else if (frame.code === 'removed' && outbound.stage === 'proved') this.options.removed();
         throw asError(frame, `node ${outbound.peer} refuses this node: `);
@@ -324,7 +330,7 @@ export class Peers {
     }
   }
 
-  /** Who answers at the peer's address says who it is. */
+  /** Handles the acceptor's hello on an outbound link. */
   private answered(outbound: Outbound, hello: PeerHello): void {
     const { peer } = outbound;
     if (outbound.stage !== 'hello') throw secondHello();
@@ -381,7 +387,7 @@ export class Peers {
     }
   }
 
-  /** Who opened a link says who it is: nobody has to believe it yet. */
+  /** Handles the dialer's hello on an inbound link. Its contents are not authenticated yet. */
   private introduced(inbound: Inbound, hello: PeerHello): void {
     if (inbound.stage !== 'hello') throw secondHello();
     const own = this.options.own();
@@ -405,8 +411,9 @@ export class Peers {
   }
 
   /**
-   * Tells a node that missed the forming: over the link that this node dialed, so that nobody hears it who
-   * only claims to be that node, and with what came from it to this address, so that it knows who tells.
+   * Sends the bootstrap record to a node that missed the bootstrap. It goes over the outbound link, so an
+   * impostor that merely claims the node's id cannot receive it. It echoes the nonces that the node sent to
+   * this address, so the node can verify the sender.
    */
   private tellFormation(peer: NodeId): void {
     const outbound = this.outboundByPeer.get(peer);
@@ -420,12 +427,12 @@ export class Peers {
     if (frame !== undefined) this.options.network.send(outbound.link, encodePeerFrames([frame]));
   }
 
-  /** A member has proved itself on a link that it opened: from here on it is heard there. */
+  /** Starts accepting messages on an inbound link whose dialer has authenticated. */
   private admit(inbound: Inbound, own: MemberSide, peer: ProvedPeer, greeting: Greeting): void {
     const { link } = inbound;
     const refusal = this.options.judge(peer);
     if (refusal !== undefined) {
-      // With the own claim: a node with too old software learns that from it, and stops by itself.
+      // Include this node's claim: from it, a node whose software is too old learns that, and stops.
       const frames = [proofOf(own, 'acceptor', greeting), refusal];
       this.options.network.send(link, encodePeerFrames(frames));
       throw asError(refusal);
@@ -446,7 +453,10 @@ export class Peers {
     this.expectReachable(inbound, peer.nodeId);
   }
 
-  /** This node may have an old address of it, and learns of the move only when it can answer. */
+  /**
+   * This node may have an outdated address for the peer, and can learn of the move through the log only if it
+   * can respond. So a peer that stays unreachable must repeat its handshake.
+   */
   private expectReachable(inbound: Inbound, peer: NodeId): void {
     this.options.timers.set(unreachedMsMax, () => {
       if (this.inboundByPeer.get(peer) !== inbound) return;
@@ -456,7 +466,7 @@ export class Peers {
     });
   }
 
-  /** Whether the process at the other end may be heard; closes the link if not. */
+  /** Returns whether the process at the other end is the peer's current one. If not, the link is closed. */
   private isLiving(at: PeerLink, { nodeId, incarnation }: ProvedPeer, isDialed: boolean): boolean {
     const step = this.incarnations.proved(nodeId, incarnation, at.challengedAt, isDialed);
     switch (step) {
@@ -488,7 +498,7 @@ export class Peers {
     if (this.has(link)) this.options.heard(peer, hasLost);
   }
 
-  /** Nothing of another process of the peer is heard or spoken to from here on. */
+  /** Closes all links to and from the peer's other processes. */
   private closeOthers(peer: NodeId, incarnation: string): void {
     for (const { link, peer: name, stage, incarnation: other } of [
       ...this.inboundByLink.values(),

@@ -1,4 +1,4 @@
-// Why a link between members is refused, in words for both sides.
+// The errors with which a peer link is rejected. Their messages are shown on both sides.
 
 import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -7,8 +7,8 @@ import type { PeerHello, PeerRefusal } from '../../wire/peers/frames.js';
 import type { OwnSide } from './own-side.js';
 
 /**
- * Why whoever is at the other end cannot be the node of that cluster; `undefined`: its certificate says that
- * it is. `identity`: that it has proved.
+ * Returns an error unless `identity`, taken from the other side's certificate, is that of the given node and
+ * cluster.
  */
 export function refuseIdentity(
   cluster: string,

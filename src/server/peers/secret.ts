@@ -1,6 +1,6 @@
-// The secret of a cluster: who knows it is a member. Drawn by the node that forms the cluster, kept in each
-// member's formation record and nowhere else: not in entry 1, which goes wherever the log goes, and not in
-// snapshots. Given away only by `forRecord` and `forMember`; no printing of the object shows it.
+// The cluster secret: knowing it proves membership. The bootstrapping node generates it, and each member
+// stores it only in its bootstrap record. It is not in log entry 1, which travels with the log, nor in
+// snapshots. Only `forRecord` and `forMember` expose it; printing the object does not.
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { assert } from '../../base/assert.js';
@@ -13,7 +13,7 @@ export class ClusterSecret {
 
   constructor(bytes: Uint8Array) {
     assert(bytes.length === proofBytes, `the secret of a cluster has ${bytes.length} bytes`);
-    // A copy: what it was read from is not kept alive by it.
+    // Copy, so that the source buffer can be garbage-collected.
     this.#bytes = new Uint8Array(bytes);
   }
 
@@ -21,18 +21,18 @@ export class ClusterSecret {
     return new ClusterSecret(entropy.bytes(proofBytes));
   }
 
-  /** `undefined` for anything that `forRecord` has not made. */
+  /** Parses the output of `forRecord`. Returns `undefined` for anything else. */
   static fromRecord(text: unknown): ClusterSecret | undefined {
     if (typeof text !== 'string' || !/^[0-9a-f]{64}$/.test(text)) return undefined;
     return new ClusterSecret(Buffer.from(text, 'hex'));
   }
 
-  /** For the formation record of this node. */
+  /** The secret as stored in this node's bootstrap record. */
   forRecord(): string {
     return toHex(this.#bytes);
   }
 
-  /** For a node that the formation names, by its address and its instance id. */
+  /** The secret as sent to a node that the bootstrap record lists by address and instance id. */
   forMember(): Uint8Array {
     return new Uint8Array(this.#bytes);
   }

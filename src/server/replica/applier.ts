@@ -1,6 +1,6 @@
-// Applies committed entries in order, in slices that leave room for heartbeats, and hands out their
-// results. A command that needs a range which is not in memory waits for it, and everything behind it waits
-// too: order is the state.
+// Applies committed entries in order and reports their results. It works in time slices so that heartbeats
+// are not delayed. When a command needs a range that is not in memory, all later commands wait for the fetch
+// too, because the state depends on their order.
 
 import { assert } from '../../base/assert.js';
 import type { NodeEnv } from '../../base/env.js';
@@ -25,11 +25,11 @@ export interface OwnEntries {
 /** What the applier needs of its replica. */
 export interface ApplierHost {
   readonly ownEntries: OwnEntries;
-  /** The store is too far behind: applying goes on with `resume`. */
+  /** Whether the store is too far behind. Applying continues after `resume`. */
   mustWait(): boolean;
-  /** One entry took effect; results of its commands in order. */
+  /** Called after each entry, with the results of its commands in order. */
   applied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
-  /** A slice ended with everything up to `index` applied. */
+  /** Called after each slice, with everything through `index` applied. */
   reached(index: LogIndex): void;
 }
 
@@ -54,7 +54,7 @@ export class Applier {
     this.host = host;
   }
 
-  /** Entries follow on each other without a gap; the core bounds how many are handed out at once. */
+  /** Entries must be contiguous. The Raft core bounds how many are handed out at once. */
   enqueue(entries: readonly LogEntry[]): void {
     for (const entry of entries) this.queue.push(entry);
     this.schedule();
@@ -64,12 +64,15 @@ export class Applier {
     if (this.position < this.queue.length) this.schedule();
   }
 
-  /** An entry has begun and waits for a range: the state machine is between two states. */
+  /** Whether an entry is partly applied, so that the state machine is between two valid states. */
   get isMidEntry(): boolean {
     return this.current !== undefined;
   }
 
-  /** Begins no further entry; `done` once none is half applied. The rest is applied after the next start. */
+  /**
+   * Starts no further entry, and calls `done` once none is partly applied. The rest is applied after a
+   * restart.
+   */
   settle(done: () => void): void {
     this.onSettled = done;
     if (!this.isMidEntry) this.settled();
@@ -85,7 +88,7 @@ export class Applier {
     done?.();
   }
 
-  /** What is committed in a turn is applied and answered at its end. `isLong`: others are let in first. */
+  /** Applies at the end of the current tick. With `isLong`, yields to the event loop first. */
   private schedule(isLong = false): void {
     if (this.scheduled || this.fetching || this.halted) return;
     this.scheduled = true;
@@ -114,7 +117,7 @@ export class Applier {
     if (this.position < this.queue.length && !this.host.mustWait()) this.schedule(true);
   }
 
-  /** False when others should have their turn before it goes on. */
+  /** Returns false if the applier should yield before it continues. */
   private applyNext(): boolean {
     const entry = this.queue[this.position];
     assert(entry !== undefined, 'an entry to apply is missing from the queue');

@@ -1,5 +1,5 @@
-// The consensus core of a replica, as it begins: with what the log holds, what the store has applied, and who
-// the members were then.
+// Creates a replica's Raft core from the recovered log, the store's applied index, and the membership at that
+// index.
 
 import { Raft } from '../../raft/raft.js';
 import type { RecoveredState } from '../../raft/types.js';
@@ -10,7 +10,7 @@ export interface CoreOptions extends Pick<
   'env' | 'nodeId' | 'config' | 'formation' | 'stateMachine' | 'view'
 > {
   readonly recovered: RecoveredState;
-  /** The disk was damaged: does not vote until `caughtUp`. */
+  /** The node is recovering from disk corruption, and does not vote until `caughtUp`. */
   readonly isCatchingUp: boolean;
 }
 

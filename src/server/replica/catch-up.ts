@@ -1,8 +1,9 @@
-// The last step of a member whose disk was damaged: until its log again holds everything that it may have
-// acknowledged, it neither votes nor stands for election. All of that was committed, or may be lost, when a
-// leader that it did not help to elect answers a ReadIndex that this member asked for after it came back:
-// reached by what it has applied, and has on its own disk, it votes again. Must never say so before that is
-// durable.
+// The last step of recovery from disk corruption. The member neither votes nor campaigns until its log again
+// holds everything that it may have acknowledged.
+//
+// To find that point it requests a ReadIndex after restarting, from a leader that it did not help elect.
+// Every entry that it acknowledged is then either at or below that index, or safe to lose. It votes again
+// once the index is both applied and durable locally, never earlier.
 
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { Raft } from '../../raft/raft.js';
@@ -14,21 +15,21 @@ export interface CatchUpContext {
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
 }
 
-/** Ids from here on are of catching up, those below are of reads. */
+/** ReadIndex request ids from here on belong to this gate. Lower ids belong to client reads. */
 export const catchUpRequestIds = 2 ** 50;
 
 export class CatchUp {
   private readonly context: CatchUpContext;
   private readonly caughtUp: () => void;
   private lastRequestId: number;
-  /** Asked and not answered. */
+  /** The id of the outstanding ReadIndex request. */
   private waitsFor: number | undefined;
   private readIndex: LogIndex | undefined;
   private isOver = false;
 
   /**
-   * `firstRequestId`: random, so that late answers are recognised. `caughtUp`: the log holds all again; makes
-   * that durable before it returns.
+   * `firstRequestId` is random, so that responses meant for an earlier process are ignored. `caughtUp` must
+   * durably record that the log is complete before it returns.
    */
   constructor(context: CatchUpContext, firstRequestId: number, caughtUp: () => void) {
     this.context = context;
@@ -36,7 +37,7 @@ export class CatchUp {
     this.lastRequestId = catchUpRequestIds + firstRequestId;
   }
 
-  /** Asks, asks again, or finishes. Call it from time to time. */
+  /** Sends or retries the ReadIndex request, or finishes recovery. Call it periodically. */
   check(): void {
     if (this.isOver) return;
     const { raft, loop } = this.context;

@@ -1,9 +1,11 @@
-// Cluster time, kept by the leader and carried by every entry. It drives sessions and leases. It must never
-// run faster than real time: what it expires has lived at least that long. It stands still between leaders
-// and while a leader was paused, and what waits for a deadline gets the benefit. So a new leader goes on from
-// its own log, and from no time that it was told: a stamp that another leader made in vain may lie ahead of
-// what leases were kept by since. It adds how long it has heard a leader since the newest stamp came into its
-// log, by its own clock: at least that much has passed since the stamp was made.
+// Cluster time: the clock that expires sessions and leases. The leader advances it and writes it into every
+// entry. It must never run faster than real time, so nothing expires early. It stops between leaders and
+// while a leader is paused, which only extends deadlines.
+//
+// A new leader therefore continues from its own log, never from a time it merely heard of: another leader's
+// uncommitted timestamp may be ahead of the time by which leases have been renewed since. It adds how long it
+// has heard from a leader since the newest timestamp entered its log, measured on its own clock. At least
+// that much real time has passed since the timestamp was made.
 
 import type { Clock, Millis } from '../../base/env.js';
 import type { EntryTimes } from '../../kv/commands.js';
@@ -16,18 +18,18 @@ interface LoggedTime {
 
 export class ClusterClock {
   private readonly clock: Clock;
-  /** One advance is never longer: after a pause the leader must not find that everything has expired. */
+  /** The largest single advance, so that a paused leader does not expire everything when it resumes. */
   private readonly stepMsMax: Millis;
   private currentMs = 0;
   private isLeading = false;
-  /** For so long somebody has led since the newest stamp was logged here, counted up to `countedUntilMs`. */
+  /** How long a leader has been active since the newest timestamp was logged here, up to `countedUntilMs`. */
   private witnessedMs = 0;
   private countedUntilMs: Millis;
   private lastWallMs: Millis;
-  /** Of entries in the log that are not settled yet, ascending; before them the newest that is. */
+  /** The newest committed timestamp, followed by those of uncommitted entries in ascending order. */
   private logged: LoggedTime[];
 
-  /** `applied`: the times of the state that the node begins with. */
+  /** `applied` holds the timestamps of the state that the node starts with. */
   constructor(clock: Clock, stepMsMax: Millis, applied: EntryTimes) {
     this.clock = clock;
     this.stepMsMax = stepMsMax;
@@ -37,38 +39,38 @@ export class ClusterClock {
     this.logged = [{ index: 0, clusterTimeMs: applied.clusterTimeMs }];
   }
 
-  /** The newest cluster time known here. Not advanced by asking. */
+  /** The newest cluster time known here. Reading it does not advance it. */
   get timeMs(): Millis {
     return Math.floor(this.currentMs);
   }
 
-  /** How far time has advanced since the last stamp in the log: what others know only by their clocks. */
+  /** How far time has advanced since the newest timestamp in the log. */
   get unloggedMs(): Millis {
     return this.timeMs - this.newestLoggedMs;
   }
 
-  /** Entries from `index` on are not in the log any more. */
+  /** Called when the log is truncated from `index` on. */
   cut(index: LogIndex): void {
     while (this.logged.length > 1 && (this.logged.at(-1)?.index ?? 0) >= index) this.logged.pop();
   }
 
-  /** An entry with this stamp came into the log, behind all others. */
+  /** Called when an entry with these timestamps is appended to the log. */
   log(index: LogIndex, { clusterTimeMs, wallTimeMs }: EntryTimes): void {
     this.logged.push({ index, clusterTimeMs: Math.max(clusterTimeMs, this.newestLoggedMs) });
     this.currentMs = Math.max(this.currentMs, clusterTimeMs);
     this.lastWallMs = Math.max(this.lastWallMs, wallTimeMs);
     this.witnessedMs = 0;
-    // A leader has counted up to its own stamp.
+    // A leader has already counted up to its own timestamp.
     if (!this.isLeading) this.countedUntilMs = this.clock.nowMs();
   }
 
-  /** Nothing through `index` will ever be cut. */
+  /** Called when everything through `index` is committed, and so will never be truncated. */
   settle(index: LogIndex): void {
     const newest = this.logged.findLastIndex((time) => time.index <= index);
     if (newest > 0) this.logged = this.logged.slice(newest);
   }
 
-  /** This node began to lead: from now on time advances with its monotonic clock. */
+  /** From now on, time advances with this node's monotonic clock. */
   startLeading(): void {
     this.currentMs = this.newestLoggedMs + this.witnessedMs;
     this.isLeading = true;
@@ -82,8 +84,8 @@ export class ClusterClock {
   }
 
   /**
-   * Lets time go on while leading. Called at least once per heartbeat. `leaderHeardMs`: when a follower last
-   * heard its leader; it keeps that time for when it leads itself.
+   * Advances time on a leader. A follower instead accumulates the time up to `leaderHeardMs`, when it last
+   * heard from its leader, for use if it is elected. Call it at least once per heartbeat.
    */
   advance(leaderHeardMs: Millis = -Infinity): void {
     const untilMs = this.isLeading ? this.clock.nowMs() : leaderHeardMs;
@@ -98,7 +100,7 @@ export class ClusterClock {
     return this.logged.at(-1)?.clusterTimeMs ?? 0;
   }
 
-  /** The times for an entry that is about to be proposed. */
+  /** The timestamps for an entry that is about to be proposed. */
   stamp(): { clusterTimeMs: Millis; wallTimeMs: Millis } {
     this.advance();
     this.lastWallMs = Math.max(this.lastWallMs, Math.floor(this.clock.wallMs()));

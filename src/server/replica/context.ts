@@ -1,6 +1,5 @@
-// What the parts of one replica share: where it lives, its core with the loop around it, its state, log and
-// store. Each part takes of it what it needs, and asks the replica itself only for what is its own. Wiring:
-// must never hold a rule or a state.
+// The dependencies that the components of one replica share: the environment, Raft core and loop, state
+// machine, log and store. Each component picks the fields that it needs. Types only, with no logic or state.
 
 import type { NodeId } from '../../base/env.js';
 import type { Software } from '../../kv/format-level.js';
@@ -19,12 +18,12 @@ import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Membership } from '../cluster/formation-record.js';
 import type { RaftLoop } from './loop.js';
 
-/** What a replica is made of, and whom it tells. */
+/** The dependencies and callbacks that the node supplies to a replica. */
 export interface ReplicaSurroundings {
   readonly env: ServerEnv;
   readonly nodeId: NodeId;
   readonly config: NodeConfig;
-  /** What this node can work with. */
+  /** The format levels that this node supports. */
   readonly software: Software;
   readonly formation: Formation;
   readonly stateMachine: StateMachine;
@@ -35,25 +34,25 @@ export interface ReplicaSurroundings {
     Peers,
     'send' | 'isUp' | 'cameFrom' | 'sendSnapshot' | 'sendStateHash' | 'formatLevelMaxOf' | 'isCatchingUp'
   >;
-  /** Who the members are, and where; the replica tells it what its log says. */
+  /** The members and their addresses. The replica updates it from the log. */
   readonly view: ClusterView;
-  /** The members that this node has to do with may be others now. */
+  /** Called when the set of peers may have changed. */
   membersChanged(): void;
-  /** What the folder of this node says of the cluster. */
+  /** The cluster membership recorded in this node's data directory. */
   membership(): Membership;
-  /** An entry said who the members are: known from here on whatever becomes of log and store. */
+  /** Records an applied membership entry, so that it survives the loss of the log and store. */
   noteMembers(members: { readonly index: LogIndex; readonly payload: Uint8Array }): void;
-  /** The node's own view of itself. */
+  /** The node's current status. */
   status(): NodeStatus;
-  /** The node stops. */
+  /** Stops the node. */
   fail(error: Error): void;
-  /** There is something to put together: `flush` is called at the end of this turn. */
+  /** Requests a call to `flush` at the end of this tick. */
   wake(): void;
 }
 
 export interface ReplicaContext extends ReplicaSurroundings {
   readonly raft: Raft;
   readonly loop: Pick<RaftLoop, 'step' | 'truncatePrefix'>;
-  /** Of the state, as far as this node knows it: it may be raised already. */
+  /** The format level of the local state. The cluster may already be at a higher one. */
   readonly formatLevel: number;
 }

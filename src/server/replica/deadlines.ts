@@ -1,6 +1,6 @@
-// The leader's part in ending what lives until a time: when something in the replicated tables is due by the
-// cluster time, or history has become too old, it proposes an entry that says so; `apply` checks the
-// deadlines again. One such entry at a time; an idle cluster writes none.
+// Expiry, on the leader. When a session or lease is due by cluster time, or history is too old, the leader
+// proposes an entry that expires or compacts it. Apply checks the deadlines again. One such entry is in
+// flight at a time, and an idle cluster writes none.
 
 import type { LeaderCommand } from '../../kv/commands.js';
 import type { LogIndex } from '../../raft/types.js';
@@ -23,8 +23,8 @@ export interface DeadlinesContext extends Pick<ReplicaContext, 'config' | 'softw
 }
 
 /**
- * Of the time that leases live by, so much may be lost with a leader whose successor did not hear it; of long
- * ones a part of what is left.
+ * How much lease time may go unlogged, and so be lost if the next leader did not hear from this one: one
+ * second, or for long leases a fraction of the time remaining.
  */
 const unloggedMsMax = 1_000;
 const unloggedPartMax = 1 / 60;
@@ -32,9 +32,9 @@ const unloggedPartMax = 1 / 60;
 export class Deadlines {
   private readonly context: DeadlinesContext;
   private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'stamp'>;
-  /** An entry is on its way. */
+  /** An entry is in flight. */
   private proposed = false;
-  /** By this leader. */
+  /** This leader has logged a timestamp in its term. */
   private hasLoggedTime = false;
   private halted = false;
 
@@ -46,7 +46,7 @@ export class Deadlines {
     this.clusterClock = clusterClock;
   }
 
-  /** What was proposed may never be applied. */
+  /** Resets the state, since the proposed entry may never be applied. */
   leadershipEnded(): void {
     this.hasLoggedTime = false;
     this.proposed = false;
@@ -56,7 +56,7 @@ export class Deadlines {
     this.halted = true;
   }
 
-  /** Proposes that what is due ends, if anything is. */
+  /** Proposes an expiry entry if anything is due. */
   check(): void {
     const { raft, formatLevel } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring || this.proposed) return;
@@ -65,16 +65,16 @@ export class Deadlines {
     const times = this.clusterClock.stamp();
     const index = this.propose(encodeEntryPayload(times, formatLevel, commands.map(encodeCommand)));
     if (index === undefined) return;
-    // The next is due when this one has been applied, or was lost with the leadership.
+    // The next entry waits until this one is applied or leadership is lost.
     this.proposed = true;
     this.hasLoggedTime = true;
     this.awaitApplied(index);
   }
 
   /**
-   * Leases live by the time in the log, where the next leader goes on from: when nobody writes, an entry
-   * without commands carries it there, for a successor that has just started or was cut off. What a new
-   * leader knows of its predecessor's time it logs at once.
+   * Whether to log an entry with no commands, only for its timestamp. The next leader continues lease time
+   * from its log, so without writes a successor that has just started or was partitioned would lose that
+   * time. A new leader immediately logs the time it accumulated under its predecessor.
    */
   private mustLogTime(): boolean {
     const { timeMs, unloggedMs } = this.clusterClock;
@@ -99,7 +99,7 @@ export class Deadlines {
     return commands.filter(({ kind }) => software.commandLevels[kind] <= formatLevel);
   }
 
-  /** Appends one entry; its index, or `undefined` when it was refused. */
+  /** Appends one entry. Returns its index, or `undefined` if it was rejected. */
   private propose(payload: Uint8Array): LogIndex | undefined {
     const { loop } = this.context;
     const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;

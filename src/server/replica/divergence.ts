@@ -1,5 +1,5 @@
-// The errors of a node whose data contradicts what a majority of the members agrees on, in words for whoever
-// operates it: what was found, that nobody else is harmed, and what there is to do. Pure.
+// Builds the `DIVERGED` errors of a node whose data contradicts the majority. Each tells the operator what
+// was found and what to do. Pure.
 
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -9,12 +9,12 @@ import type { LogIndex } from '../../raft/types.js';
 import type { HashDifference } from './hash-comparison.js';
 
 /**
- * In `details`: a state, or a log that has forgotten its end, can be replaced by what the others have; a
- * history may be the only copy.
+ * The kind of divergence, in `details`. A wrong `state` or a rolled-back `log` can be replaced from other
+ * members. A different `history` may be the only copy of some writes.
  */
 export type Diverged = 'history' | 'state' | 'log';
 
-/** At the member: what it knows to be committed is not in the log of the leader. */
+/** For a member whose committed entry is missing from the leader's log. */
 export function historyError(contradiction: Contradiction): KvorumError {
   const { memberId, leaderId, index, memberTerm, leaderTerm, term } = contradiction;
   const own = memberTerm === undefined ? '' : ` in term ${memberTerm}`;
@@ -35,7 +35,7 @@ export function historyError(contradiction: Contradiction): KvorumError {
 const historyAdvice =
   'keep a copy of this data folder, the only one that has them, and find out which disk was set back';
 
-/** At a member whose state is another one than that of a majority under the same index. */
+/** For a member whose state hash differs from the majority's at the same index. */
 export function stateError(nodeId: NodeId, { index, hashes }: HashDifference): KvorumError {
   const list = hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
   const fact = `the state of node ${nodeId} after entry ${index} is not that of a majority (${list})`;
@@ -47,7 +47,7 @@ export function stateError(nodeId: NodeId, { index, hashes }: HashDifference): K
   });
 }
 
-/** At a member whose log ends before what it acknowledged to the leader that sends the heartbeat. */
+/** For a member whose log ends before an index that it acknowledged to the heartbeat's sender. */
 export function forgottenError(
   { from, to, term, leaderCommit }: Heartbeat,
   lastIndex: LogIndex,

@@ -1,5 +1,4 @@
-// What a member looks at in the entries that pass through it, before they are in its log: whether it could
-// read them back.
+// Checks that this software can decode log entries, both incoming ones and those already in the log.
 
 import { KvorumError } from '../../base/errors.js';
 import { checkKnownLevel, type Software } from '../../kv/format-level.js';
@@ -9,8 +8,8 @@ import { checkEntryPayload } from '../../wire/commands/entry-check.js';
 import { decodeMembers } from '../../wire/commands/members.js';
 
 /**
- * Throws `FORMAT` for an entry of a format level that this software does not read, and `PROTOCOL` for one
- * that is malformed: neither must get into a log that cannot read it back.
+ * Throws `FORMAT` for an entry of an unsupported format level, and `PROTOCOL` for a malformed one. Neither
+ * may be appended, since the node could not read it back.
  */
 export function checkPayloads(message: AppendEntries, software: Software): void {
   for (const { index, kind, payload } of message.entries) {
@@ -26,8 +25,8 @@ export function checkPayloads(message: AppendEntries, software: Software): void 
 }
 
 /**
- * Throws `FORMAT` for an entry of the log that this software cannot read: the node is too old for its own
- * data. That is no damage.
+ * Throws `FORMAT` for a logged entry that this software cannot read. The software is older than its data,
+ * which is not corruption.
  */
 export function checkLogLevels(entries: readonly LogEntry[], software: Software): void {
   for (const { kind, payload } of entries) {

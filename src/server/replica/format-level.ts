@@ -4,8 +4,8 @@ import type { StateMachine } from '../../kv/state-machine.js';
 import type { Formation } from '../../wire/commands/entry-codec.js';
 
 /**
- * The format level of a member's state, as far as it knows it. A store that is damaged, or has not applied
- * the formation yet, is of no lower level than that.
+ * The format level of a member's state. It is at least the bootstrap level, even if the store is corrupt or
+ * has not applied the bootstrap entry yet.
  */
 export function levelOfState(
   { formatLevel }: Pick<Formation, 'formatLevel'>,

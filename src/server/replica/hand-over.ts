@@ -1,5 +1,5 @@
-// Waits until this node has handed its leadership over (§3.10), or nobody took it in time: what a stop in
-// order waits for. Starts and ends no transfer; those are the core's (raft/transfer.ts).
+// Waits until a leadership transfer (§3.10) has completed or timed out, as part of a graceful shutdown. The
+// transfer itself is run by the Raft core (raft/transfer.ts).
 
 import type { Millis, TimerHandle, Timers } from '../../base/env.js';
 
@@ -17,7 +17,7 @@ export class HandOver {
   }
 
   leadershipEnded(): void {
-    // The step that ended it is still being carried out.
+    // Deferred, because the output of the step that ended the leadership is still being processed.
     this.timers.defer(() => this.finish());
   }
 

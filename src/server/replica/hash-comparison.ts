@@ -1,13 +1,16 @@
-// Members compare what they have applied. The leader opens a round at its own applied index, each second
-// while something is applied and until everybody has answered; each member says to all others what its state
-// hash is after that index, once it has applied as much. So each one sees by itself who agrees with whom, and
-// takes nobody's verdict. The hash is a chain: what differs once differs from there on. A member that differs
-// from a majority of the voters which agree with each other ends, after it has handed over if it leads;
-// without such a majority nobody ends. Any difference is an alarm until all agree, there or later. Hashes
-// are compared of one format level only, and after one entry only: who holds another entry there has another
-// history and not a wrong state. The core finds that out (raft/contradictions.ts), and nothing may replace
-// it, since it may be the only copy. A member that begins on another store begins anew here. Pure but for its
-// host.
+// Detects state divergence by comparing state hashes. The leader opens a round at its applied index every
+// second, as long as entries are applied or a response is missing. Each member sends its hash for that index
+// to all others once it has applied it, so each compares the hashes itself and trusts no other member's
+// verdict. The hash is a chain: once different, it stays different.
+//
+// A member that differs from an agreeing majority of voters stops, after transferring leadership if it leads.
+// Without such a majority no member stops. Any difference raises an alarm until all agree at that index or a
+// later one.
+//
+// Hashes are compared only for the same format level and entry term. A member with a different entry at the
+// index has a different history rather than a wrong state. The Raft core detects that
+// (raft/contradictions.ts), and such data must not be replaced, since it may be the only copy. The comparison
+// restarts when a member switches stores. Pure, apart from its host.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex, Term } from '../../raft/types.js';
@@ -15,43 +18,46 @@ import type { StateHashFrame } from '../../wire/peers/frames.js';
 
 export interface HashComparisonHost {
   readonly nodeId: NodeId;
-  /** Of the configuration in effect. */
+  /** The voters of the current configuration. */
   voters(): readonly NodeId[];
   nowMs(): Millis;
   isLeader(): boolean;
   appliedIndex(): LogIndex;
   formatLevel(): number;
-  /** `undefined`: not applied yet, or not kept any more. */
+  /** `undefined` if the index is not applied yet or its hash is no longer kept. */
   stateHashAt(index: LogIndex): string | undefined;
-  /** Of the entry there; `undefined`: not in the log any more. */
+  /** `undefined` if the entry is no longer in the log. */
   termAt(index: LogIndex): Term | undefined;
   send(peer: NodeId, frame: StateHashFrame): void;
-  /** Members differ; each time that it is seen at a new index. */
+  /** Called each time a difference is seen at a new index. */
   differ(difference: HashDifference): void;
   /** All voters agree again. */
   agree(index: LogIndex): void;
-  /** A majority agrees, and this member differs from it: called once. */
+  /** Called once, when this member differs from an agreeing majority. */
   diverged(difference: HashDifference): void;
 }
 
-/** Who has which hash after `index`. */
+/** Each member's hash at `index`. */
 export interface HashDifference {
   readonly index: LogIndex;
   readonly hashes: readonly (readonly [nodeId: NodeId, hash: string])[];
 }
 
 const roundEveryMs = 1_000;
-/** Rounds that are open, each until a newer one is complete: so many seconds may a member be behind. */
+/**
+ * The limit on open rounds, and so the seconds that a member may lag. A round stays open until a newer one
+ * completes.
+ */
 const roundsMax = 64;
 
-/** What was said of one index, by whom. */
+/** The reports for one index, by member. */
 type Round = Map<NodeId, StateReport>;
 type StateReport = Pick<StateHashFrame, 'hash' | 'term' | 'formatLevel'>;
 
 export class HashComparison {
   private readonly host: HashComparisonHost;
   private readonly rounds = new Map<LogIndex, Round>();
-  /** Opened by somebody, and not answered by this member: nearly always nothing. */
+  /** Open rounds for which this member has not sent its hash yet. Almost always empty. */
   private unanswered: LogIndex[] = [];
   private openedIndex = 0;
   private openedMs = -Infinity;
@@ -62,12 +68,12 @@ export class HashComparison {
     this.host = host;
   }
 
-  /** The newest difference that is not over. */
+  /** The newest unresolved difference. */
   get difference(): HashDifference | undefined {
     return this.current;
   }
 
-  /** To be called often: the leader opens a round, or asks again, when it is time. */
+  /** On the leader, opens or repeats a round when one is due. Call it periodically. */
   tick(): void {
     const { host } = this;
     if (this.isOver || !host.isLeader() || host.nowMs() - this.openedMs < roundEveryMs) return;
@@ -81,7 +87,7 @@ export class HashComparison {
     this.judge(index);
   }
 
-  /** A peer's process may be another one, and its store too: what it said before is not said by this one. */
+  /** Discards the peer's earlier reports, since it may have restarted with a different store. */
   peerUp(peer: NodeId): void {
     for (const round of this.rounds.values()) round.delete(peer);
   }
@@ -98,7 +104,7 @@ export class HashComparison {
     this.applied(this.host.appliedIndex());
   }
 
-  /** Everything up to `index` is applied. Called often: cheap when nothing waits for it. */
+  /** Called when everything through `index` is applied. Cheap when no round is waiting. */
   applied(index: LogIndex): void {
     if (this.unanswered.length === 0 || this.isOver) return;
     const due = this.unanswered.filter((open) => open <= index);
@@ -106,7 +112,7 @@ export class HashComparison {
     this.unanswered = this.unanswered.filter((open) => open > index);
     for (const open of due) {
       if (!this.recordOwn(open)) continue;
-      // Said before it is judged: who ends by it is missed, and the others know why.
+      // Broadcast before comparing: if this member stops as a result, the others know why.
       this.broadcast(open, false);
       this.judge(open);
     }
@@ -121,7 +127,7 @@ export class HashComparison {
     if (own !== undefined) this.host.send(peer, { kind: 'stateHash', index, ...own, asks });
   }
 
-  /** False: what the state was then is not known any more. */
+  /** Returns false if the hash or term at `index` is no longer known. */
   private recordOwn(index: LogIndex): boolean {
     const { host } = this;
     const hash = host.stateHashAt(index);
@@ -172,7 +178,7 @@ export class HashComparison {
     host.diverged(difference);
   }
 
-  /** Nothing before it is of interest any more. */
+  /** Drops all earlier rounds and clears the alarm. */
   private allAgree(index: LogIndex): void {
     for (const older of [...this.rounds.keys()]) if (older < index) this.rounds.delete(older);
     this.unanswered = this.unanswered.filter((open) => open >= index);

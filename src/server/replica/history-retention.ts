@@ -1,5 +1,6 @@
-// How much of history is kept: all of some time, and some revisions however old they are. Where most of a
-// large store is history it is kept for less, but never for less than a client may come back for an answer.
+// Decides when to compact history. History is kept for a configured time, plus a minimum number of revisions
+// of any age. If history makes up most of a large store it is compacted sooner, but never within the session
+// TTL, during which a client may retry and need its response.
 
 import type { Millis } from '../../base/env.js';
 import { mebibyte } from '../../base/settings.js';
@@ -12,14 +13,17 @@ export type HistoryState = Pick<
   'revision' | 'compactedRevision' | 'supersededBytes' | 'momentThrough'
 >;
 
-/** Compacted once so much can go, not all the time: each compaction is an entry in the log. */
+/** Compact only once this much extra history has accumulated, because each compaction is a log entry. */
 const stepMs: Millis = 60_000;
-/** So much of history is never too much; and so much of it must be worth an entry. */
+/**
+ * History up to `largeBytes` is never compacted for its size, and a compaction for size must free
+ * `stepBytes`.
+ */
 const largeBytes = 256 * mebibyte;
 const stepBytes = largeBytes / 4;
 
 /**
- * Where history should begin now; `undefined`: where it does. `storeBytes` is asked only when history is
+ * The revision to compact to, or `undefined` if none is due. `storeBytes` is called only when history is
  * large.
  */
 export function revisionToCompact(

@@ -1,6 +1,6 @@
-// Whether the leader's lease holds by clocks that can be believed. A monotonic clock may have stood still, as
-// while its machine was suspended, and then a lease looks younger than it is: the wall clock went on, and the
-// two are compared. A step of the wall clock looks the same, and costs no more than some time without leases.
+// Guards the leader lease against an unreliable clock. The monotonic clock can stop, for example while the
+// machine is suspended, which makes a lease look younger than it is. The wall clock keeps running, so the two
+// are compared. A wall-clock step looks the same, and only disables leases for a short time.
 
 import type { Clock, Millis } from '../../base/env.js';
 import { unnoticedShare } from '../../raft/lease.js';
@@ -17,7 +17,7 @@ export interface LeaseContext {
 
 export class LeaseGuard {
   private readonly context: LeaseContext;
-  /** Wall clock minus monotonic clock, when they were compared last. */
+  /** Wall clock minus monotonic clock at the last comparison. */
   private offsetMs: Millis;
   private comparedMs: Millis;
   private steadyFromMs = -Infinity;
@@ -29,7 +29,7 @@ export class LeaseGuard {
     this.offsetMs = clock.wallMs() - this.comparedMs;
   }
 
-  /** Whether this node leads, and nobody else can yet. */
+  /** Whether this node leads and no other node can have been elected yet. */
   isHeld(): boolean {
     const { config, raft } = this.context;
     if (!config.leaderLease) return false;
@@ -38,17 +38,17 @@ export class LeaseGuard {
   }
 
   /**
-   * Compares the clocks, and returns the monotonic time. Call it from time to time: that they drift apart
-   * slowly is no fault.
+   * Compares the clocks and returns the monotonic time. Call it periodically, so that slow drift is not
+   * mistaken for a jump.
    */
   check(): Millis {
     const { env, config } = this.context;
     const nowMs = env.clock.nowMs();
-    // No lease is longer.
+    // No lease lasts longer than this.
     const windowMs = config.raft.electionTimeoutMsMin;
     const offsetMs = env.clock.wallMs() - nowMs;
     const isSuspect = Math.abs(offsetMs - this.offsetMs) > windowMs * unnoticedShare;
-    // What was sent before the clock stood still is worth nothing by then.
+    // By then, any lease based on heartbeats from before the jump has expired.
     if (isSuspect) this.steadyFromMs = nowMs + windowMs;
     if (isSuspect || nowMs - this.comparedMs >= windowMs) {
       this.offsetMs = offsetMs;

@@ -1,6 +1,6 @@
-// The loop around the core, and the one place where order matters: step → disk → messages → apply →
-// answers, as the contract in raft/io.ts says. It never decides anything about consensus, and never sends a
-// promise to a peer before what it promises is durable.
+// Drives the Raft core and carries out its output in the order that raft/io.ts requires: step, disk,
+// messages, apply, responses. It makes no consensus decisions, and never sends a vote or acknowledgement
+// before the state it promises is durable.
 
 import { defined } from '../../base/assert.js';
 import type { Clock, NodeId, TimerHandle, Timers } from '../../base/env.js';
@@ -13,32 +13,34 @@ import type { Wal } from '../../storage/wal/wal.js';
 
 type Untimed<T> = T extends unknown ? Omit<T, 'now'> : never;
 
-/** An input of the core; the loop adds the time. */
+/** An input for the core, without the time, which the loop adds. */
 export type LoopInput = Untimed<Input>;
 
-/** Who leads, as the core sees it. */
+/** The current leader, as the core sees it. */
 export interface Leadership {
   readonly leaderId: NodeId | undefined;
   readonly term: Term;
   readonly isLeader: boolean;
 }
 
-/** Where the core's output goes. None of these may call `step` before it returns. */
+/** Receives the core's output. None of these methods may call `step` synchronously. */
 export interface LoopSink {
   appended(entries: readonly LogEntry[]): void;
   commit(entries: readonly LogEntry[]): void;
   confirmReads(reads: readonly ConfirmedRead[]): void;
   failReads(requestIds: readonly number[]): void;
-  /** These peers need entries that the log does not hold any more. */
+  /** These peers need entries that are no longer in the log. */
   sendSnapshots(peers: readonly NodeId[]): void;
-  /** The log gave back other bytes than were written to it: the node must stop. */
+  /** The log is corrupt, and the node must stop. */
   logDamaged(error: Error): void;
-  /** A member's committed entry is not in the log of its leader: where it is this one, the node must stop. */
+  /**
+   * A member's committed entry is missing from its leader's log. If it is this member, the node must stop.
+   */
   contradicted(contradiction: Contradiction): void;
   leadershipChanged(now: Leadership, before: Leadership): void;
-  /** Another configuration is in effect. Called before anything is sent because of it. */
+  /** The configuration has changed. Called before any message that results from it is sent. */
   configurationChanged(now: Configuration): void;
-  /** The log has nothing under way any more. */
+  /** No WAL write is in flight any more. */
   logIdle(): void;
 }
 
@@ -48,9 +50,9 @@ export interface LoopOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly sink: LoopSink;
-  /** Where messages to other members go; dropped when there is no link. */
+  /** Sends messages to other members, and drops them if there is no link. */
   readonly peers: { send(message: Message): void };
-  /** A timer later than this is believed only after received input was drained. */
+  /** If a timer fires later than this, pending network input is processed before the timeout. */
   readonly lateTimerMs: number;
 }
 
@@ -62,7 +64,7 @@ export class RaftLoop {
   private readonly sink: LoopSink;
   private readonly peers: LoopOptions['peers'];
   private readonly lateTimerMs: number;
-  /** One list per unit given to the log and not yet durable, oldest first: the messages that wait for it. */
+  /** For each WAL write in flight, oldest first: the messages to send once it is durable. */
   private readonly unitsInFlight: Message[][] = [];
   private leadership: Leadership;
   private configuration: Configuration;
@@ -83,18 +85,18 @@ export class RaftLoop {
     this.arm(this.raft.deadlineMs);
   }
 
-  /** The log is writing or syncing: what is proposed now waits for that to end anyway. */
+  /** Whether a WAL write is in flight. A new proposal would have to wait for it anyway. */
   get isLogBusy(): boolean {
     return this.unitsInFlight.length > 0;
   }
 
   /**
-   * Feeds one input to the core and carries out its output. Returns it for what the caller asked
-   * (`proposal`). The time is written into `input`.
+   * Feeds one input to the core and carries out the output, which it returns so that callers can read
+   * `proposal`. Writes the current time into `input`.
    */
   step(input: LoopInput): Output | undefined {
     if (this.halted) return undefined;
-    // In place: to copy objects of so many shapes took as long as the core takes for a step.
+    // Mutated in place, because copying objects of this many shapes costs as much as the step itself.
     const timed = input as LoopInput & { now: number };
     timed.now = this.clock.nowMs();
     const output = this.raft.step(timed);
@@ -102,14 +104,14 @@ export class RaftLoop {
     return output;
   }
 
-  /** Forgets the entries through `index`, which the store holds durably. */
+  /** Discards the entries through `index`, which are durable in the store. */
   truncatePrefix(index: LogIndex): void {
     if (this.step({ kind: 'truncatePrefix', index }) === undefined) return;
     this.wal.noteCommitIndex(this.raft.commitIndex);
     this.wal.truncatePrefix(index);
   }
 
-  /** Nothing is fed, sent or armed any more. What the disk has under way ends unheard. */
+  /** Stops all inputs, messages and timers. Completions of WAL writes in flight are ignored. */
   halt(): void {
     this.halted = true;
     if (this.timer !== undefined) this.timers.clear(this.timer);
@@ -138,7 +140,7 @@ export class RaftLoop {
   private persist(output: Output): void {
     const { persist, messagesAfterPersist } = output;
     if (persist === undefined) {
-      // "never before an earlier unit is durable": such a message may speak of what an earlier unit holds.
+      // These messages may refer to an earlier WAL write, so they must wait until that one is durable.
       const last = this.unitsInFlight.at(-1);
       if (last === undefined) for (const message of messagesAfterPersist) this.peers.send(message);
       else last.push(...messagesAfterPersist);
@@ -151,8 +153,7 @@ export class RaftLoop {
       () => {
         const messages = defined(this.unitsInFlight.shift(), 'unit of the log under way');
         if (this.halted) return;
-        // What was promised in a term that is over is of no use to anyone, and the log may have changed
-        // since.
+        // Drop promises from an earlier term: they are useless, and the log may have changed since.
         for (const message of messages) {
           if (message.term >= this.raft.currentTerm) this.peers.send(message);
         }
@@ -167,7 +168,7 @@ export class RaftLoop {
   private readEntries(request: ReadEntriesRequest): void {
     this.wal.readEntries(request, (error, entries) => {
       if (this.halted) return;
-      // A read that fails is not a write that fails: the core asks again. Other bytes than were written are.
+      // Unlike a failed write, a failed read is not fatal: the core retries it. Corruption is fatal.
       if (KvorumError.is(error, 'CORRUPT')) {
         this.sink.logDamaged(error);
         return;
@@ -190,7 +191,7 @@ export class RaftLoop {
     return { leaderId, term: currentTerm, isLeader: role === 'leader' };
   }
 
-  /** Keeps one timer that is never later than the deadline; an earlier one finds out when it fires. */
+  /** Keeps one timer that fires no later than the deadline. A timer that fires early re-arms itself. */
   private arm(deadlineMs: number): void {
     if (this.halted || deadlineMs >= this.timerDueMs) return;
     if (this.timer !== undefined) this.timers.clear(this.timer);
@@ -202,11 +203,11 @@ export class RaftLoop {
   private onTimer(dueMs: number): void {
     this.timer = undefined;
     this.timerDueMs = Infinity;
-    // After a stall the platform fires timers before it reads sockets: a heartbeat may be waiting there. An
-    // election is started only when the input that had arrived by now did not move the deadline.
+    // After a stall, Node fires timers before it reads sockets, where a heartbeat may be waiting. Start an
+    // election only if the input received so far does not move the deadline.
     if (this.clock.nowMs() - dueMs > this.lateTimerMs) {
       const wasLeader = this.raft.role === 'leader';
-      // What is due of a leader leaves at once: its followers have waited long enough.
+      // A leader sends its overdue heartbeats immediately, since its followers are already waiting.
       if (wasLeader) this.step({ kind: 'timeout', isLate: true });
       this.timers.defer(() => this.timers.defer(() => this.believeTimer(wasLeader)));
       return;
@@ -214,7 +215,7 @@ export class RaftLoop {
     this.believeTimer(false);
   }
 
-  /** `isOwed`: what a late timer left undone is done, whenever the next one is due. */
+  /** With `isOwed`, runs the timeout step that a late timer postponed, regardless of the next deadline. */
   private believeTimer(isOwed: boolean): void {
     if (this.halted) return;
     if (isOwed || this.clock.nowMs() >= this.raft.deadlineMs) this.step({ kind: 'timeout' });

@@ -1,7 +1,7 @@
-// Moments from which on this node's state is known to be as new as the cluster was when somebody asked: a
-// ReadIndex round that began after that is confirmed and reached (§6.4). One round at a time, for all who ask
-// meanwhile; whoever asks during a round has the next one. Nobody is refused: rounds are begun until one is
-// confirmed. Must never answer by a round that began before the question.
+// A read barrier: waits until the local state includes everything that the cluster had committed at the time
+// of the call, using a ReadIndex round (§6.4). One round runs at a time. Callers that arrive during a round
+// share the next one, because a round that began before the call proves nothing. Rounds are retried until one
+// is confirmed, so a wait never fails.
 
 import type { Millis } from '../../base/env.js';
 import type { ConfirmedRead } from '../../raft/io.js';
@@ -16,17 +16,17 @@ export interface ReadPointsContext {
   readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex'>;
 }
 
-/** Ids from here on are of read points, those below are of others. */
+/** ReadIndex request ids from here on belong to the read barrier. */
 const readPointRequestIds = 2 ** 51;
 
-/** `beganMs`: when the round began that shows it. */
+/** `beganMs` is the start time of the confirming round. */
 export type Reached = (beganMs: Millis) => void;
 
 interface Round {
   readonly requestId: number;
   readonly beganMs: Millis;
   readonly waiting: Set<Reached>;
-  /** Confirmed: to be applied here. */
+  /** Set once the round is confirmed: the index that must be applied locally. */
   readIndex: LogIndex | undefined;
 }
 
@@ -34,24 +34,24 @@ export class ReadPoints {
   private readonly context: ReadPointsContext;
   private lastRequestId: number;
   private round: Round | undefined;
-  /** Who has asked since the round began. */
+  /** Callers that arrived after the current round began. */
   private next = new Set<Reached>();
   private isHalted = false;
 
-  /** `firstRequestId`: random, so that late answers are recognised. */
+  /** `firstRequestId` is random, so that responses meant for an earlier process are ignored. */
   constructor(context: ReadPointsContext, firstRequestId: number) {
     this.context = context;
     this.lastRequestId = readPointRequestIds + firstRequestId;
   }
 
-  /** What is to be applied here before the state is as new as that; `undefined`: nobody has said it yet. */
+  /** The index that the current round waits to see applied, or `undefined` if none is confirmed. */
   get awaitedIndex(): LogIndex | undefined {
     return this.round?.readIndex;
   }
 
   /**
-   * Calls back, at once or later, when this node's state is as new as the cluster is now; never once halted,
-   * nor after what it returns was called.
+   * Calls `reached`, possibly synchronously, once the local state includes everything committed before this
+   * call. Returns a function that cancels the wait. Never calls back after `halt`.
    */
   await(reached: Reached): () => void {
     if (this.isHalted) return () => undefined;
@@ -63,7 +63,7 @@ export class ReadPoints {
     };
   }
 
-  /** Begins again what was lost on the way. Call it from time to time. */
+  /** Retries a round that got no response. Call it periodically. */
   check(): void {
     const { env, config } = this.context;
     const { round } = this;
@@ -88,7 +88,7 @@ export class ReadPoints {
     if (round !== undefined && requestIds.includes(round.requestId)) this.putBack(round);
   }
 
-  /** The state machine has reached `index`. */
+  /** Called when the state machine has applied `index`. */
   reached(index: LogIndex): void {
     const { round } = this;
     if (round?.readIndex === undefined || round.readIndex > index) return;
@@ -108,7 +108,7 @@ export class ReadPoints {
     const mayBegin = this.round === undefined && this.next.size > 0 && raft.leaderId !== undefined;
     if (!mayBegin || this.isHalted) return;
     const requestId = ++this.lastRequestId;
-    // Before the step, which may confirm it.
+    // Set before the step, which may confirm the round synchronously.
     this.round = { requestId, beganMs: env.clock.nowMs(), waiting: this.next, readIndex: undefined };
     this.next = new Set();
     loop.step({ kind: 'readIndex', requestId });

@@ -1,6 +1,7 @@
-// Whether this node can answer a linearizable read now: a ReadIndex round that began within the last election
-// timeout has been confirmed, and is reached by what is applied here. Who asks without such a round waits for
-// the next one, with all who ask, a bounded time. Must never say yes of a node whose reads fail.
+// The readiness check: whether this node can serve a linearizable read now. It can if a ReadIndex round that
+// began within the last election timeout is confirmed and applied locally. Otherwise the check waits a
+// bounded time for the next round, which concurrent checks share. A node whose reads fail must never be
+// reported as ready.
 
 import type { Millis, TimerHandle } from '../../base/env.js';
 import type { ReplicaContext } from './context.js';
@@ -13,17 +14,20 @@ export interface ReadinessContext {
   readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex'>;
 }
 
-/** Told `undefined` when the node is ready, else why it is not, in words. */
+/** Receives `undefined` if the node is ready, or else the reason why not. */
 export type Verdict = (reason: string | undefined) => void;
 
-/** Committed entries that may wait here to be applied: more, and what is read here is late. */
+/**
+ * With more committed but unapplied entries than this, the node is not ready, because its reads would be
+ * slow.
+ */
 const lagEntriesMax = 1_000;
 
 export class Readiness {
   private readonly context: ReadinessContext;
   private readonly readPoints: Pick<ReadPoints, 'await' | 'awaitedIndex'>;
   private isAwaiting = false;
-  /** When the newest round that was reached began. */
+  /** The start time of the newest completed round. */
   private reachedFromMs = -Infinity;
   private readonly waiting = new Map<Verdict, TimerHandle>();
   private isHalted = false;
@@ -33,7 +37,7 @@ export class Readiness {
     this.readPoints = readPoints;
   }
 
-  /** `verdict` is called once, now or within an election timeout. */
+  /** Calls `verdict` once, immediately or within an election timeout. */
   ask(verdict: Verdict): void {
     const { env, raft } = this.context;
     if (this.isHalted) verdict('the node is stopping, or replaces its data');
@@ -41,7 +45,7 @@ export class Readiness {
     else if (this.lagWords !== undefined) verdict(this.lagWords);
     else if (this.isFresh(this.reachedFromMs)) verdict(undefined);
     else {
-      // Before the round, which may be confirmed at once.
+      // Register before starting the round, which may be confirmed synchronously.
       this.waiting.set(
         verdict,
         env.timers.set(this.windowMs, () => this.giveUp(verdict)),

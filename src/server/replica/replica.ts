@@ -1,7 +1,6 @@
-// A member's copy of the replicated state: the core with its loop, log and state machine,
-// wired together. A replica has one store and one log as long as it lives; when those are replaced, another
-// replica takes its place (server/life/life.ts). What is here is wiring; every rule lives in the part it
-// belongs to.
+// A member's copy of the replicated state: wires together the Raft core, its loop, the log and the state
+// machine. A replica keeps one store and one log for its lifetime. When those are replaced, a new replica is
+// created (server/life/life.ts). The rules live in the components, not here.
 
 import type { NodeId, TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -40,9 +39,9 @@ import { StoreWriter } from './store-writer.js';
 import { Vigil } from './vigil.js';
 
 export interface ReplicaOptions extends ReplicaSurroundings, CoreOptions {
-  /** The log again holds everything that it may have acknowledged: makes that durable before it returns. */
+  /** Durably records that the log again holds everything this member may have acknowledged. */
   caughtUp(): void;
-  /** What the error says is known at the next start, from when this returns. */
+  /** Durably records the corruption, so that the next start knows of it. */
   noteDamage(error: Error): void;
   /** Called once, before the first step of the core. */
   createServices(replica: ReplicaHandle): ReplicaServices;
@@ -69,7 +68,7 @@ export class Replica implements LoopSink {
   private readonly freeSpace: FreeSpace;
   private readonly setBackDisk = new SetBackDisk();
   private handingOver: HandOver | undefined;
-  /** False: its state is known to be wrong. */
+  /** False once the state is known to be wrong. */
   private mayAnswer = true;
   private halted = false;
 
@@ -120,7 +119,8 @@ export class Replica implements LoopSink {
     this.hashes = this.createHashComparison((error) => options.noteDamage(error));
     this.catchUp = options.isCatchingUp ? this.createCatchUp(() => options.caughtUp()) : undefined;
     this.armTick();
-    // What was committed before the restart waits to be applied: a first step brings it out.
+    // An initial step makes the core hand out the entries that were committed but not applied before the
+    // restart.
     this.loop.step({ kind: 'timeout' });
   }
 
@@ -128,23 +128,23 @@ export class Replica implements LoopSink {
     return this.clusterClock.timeMs;
   }
 
-  /** It takes part in nothing any more. */
+  /** Whether the replica has stopped taking part in the protocol. */
   get isHalted(): boolean {
     return this.halted;
   }
 
-  /** What this replica has promised; of use once it is closed. */
+  /** The Raft hard state, for use after the replica is closed. */
   get promises(): HardState {
     const { currentTerm, votedFor, commitIndex } = this.raft;
     return { currentTerm, votedFor, commitIndex };
   }
 
   /**
-   * Throws, with nothing changed: `PROTOCOL` for a message that no member following the rules sends,
-   * `FORMAT` for entries that this software cannot read.
+   * Throws `PROTOCOL` for a message that no correct member sends, and `FORMAT` for entries that this software
+   * cannot read. Nothing is changed in either case.
    */
   receive(message: Message): void {
-    // What an earlier term brings is not appended, and says nothing of this cluster any more.
+    // Entries from an earlier term are never appended, so they need no check.
     const mayAppend = message.kind === 'appendEntries' && message.term >= this.raft.currentTerm;
     if (mayAppend) checkPayloads(message, this.context.software);
     if (message.kind === 'heartbeat' && this.setBackDisk.isProvedBy(message, this.raft)) {
@@ -164,7 +164,10 @@ export class Replica implements LoopSink {
     this.loop.step({ kind: 'peerDown', peer });
   }
 
-  /** The peer lost what it acknowledged. Nothing that its earlier processes sent may be received any more. */
+  /**
+   * Called when the peer has lost entries that it acknowledged. No message from its earlier processes may be
+   * delivered afterwards.
+   */
   peerReset(peer: NodeId): void {
     this.sender.peerReset(peer);
     this.loop.step({ kind: 'peerReset', peer });
@@ -176,20 +179,17 @@ export class Replica implements LoopSink {
     if (!this.halted) this.services.peerApplied(peer, frame.index);
   }
 
-  /** Members that do not hold the same, as far as this one has heard. */
+  /** The newest unresolved state hash difference that this member has seen. */
   get hashDifference(): HashDifference | undefined {
     return this.hashes.difference;
   }
 
-  /** An answer to a snapshot that this node sends. Throws `PROTOCOL` for one that no receiver gives. */
+  /** Handles a response to an outgoing snapshot. Throws `PROTOCOL` for an invalid one. */
   receiveSnapshot(peer: NodeId, frame: SnapshotCursor | SnapshotResult): void {
     if (!this.halted) this.sender.receive(peer, frame);
   }
 
-  /**
-   * Hands leadership over if this node has it (§3.10), then calls `done`; also when nobody takes it in
-   * time.
-   */
+  /** Transfers leadership if this node leads (§3.10), then calls `done`, even if the transfer timed out. */
   handOver(done: () => void): void {
     if (this.raft.role !== 'leader' || !this.hasOtherVoters) {
       done();
@@ -202,20 +202,20 @@ export class Replica implements LoopSink {
     this.loop.step({ kind: 'transferLeadership' });
   }
 
-  /** Stops taking part, writes what was applied to the store, closes the log, then calls `done`. */
+  /** Leaves the protocol, flushes the applied state to the store, closes the log, then calls `done`. */
   close(done: (error: Error | undefined) => void): void {
     this.haltProtocol();
     this.applier.settle(() => this.writer.drain(() => this.context.wal.close(done)));
   }
 
-  /** Stops at once: the disk is left as it is. */
+  /** Stops immediately, without writing anything more. */
   halt(): void {
     this.haltProtocol();
     this.applier.halt();
     this.writer.halt();
   }
 
-  // ---- LoopSink: called while a step is carried out
+  // ---- LoopSink: called while the output of a step is processed
 
   appended(entries: readonly LogEntry[]): void {
     this.observeStamps(entries);
@@ -274,7 +274,7 @@ export class Replica implements LoopSink {
 
   configurationChanged(now: Configuration): void {
     this.context.view.follow(now, this.raft.configurationIndex);
-    // Links to where members were are closed by it, which is an input of the core.
+    // Deferred, because it closes links to old addresses, and that steps the core.
     this.context.env.timers.atTurnEnd(() => this.context.membersChanged());
   }
 
@@ -337,11 +337,12 @@ export class Replica implements LoopSink {
       agree: (index) => env.report({ kind: 'stateHashesAgree', index }),
       diverged: (difference) => {
         const error = stateError(nodeId, difference);
-        // Before the hand-over, which takes its time and may be cut short.
+        // Record it first: the leadership transfer takes time and may be interrupted.
         noteDamage(error);
         this.endAnswers();
         this.handOver(() => {
-          // It answers nothing any more, but what it said of its hash must arrive: the others know why by it.
+          // Stop a heartbeat later, so that this member's hash reaches the others and they know why it
+          // stopped.
           this.haltProtocol();
           env.timers.set(context.config.raft.heartbeatIntervalMs, () => context.fail(error));
         });
@@ -349,9 +350,9 @@ export class Replica implements LoopSink {
     });
   }
 
-  /** What this member would say of its state may be wrong. */
+  /** Stops serving clients, because this member's state may be wrong. */
   private endAnswers(): void {
-    // Whether somebody takes over or not: the core takes proposals again when nobody does in time.
+    // A separate flag, because the core accepts proposals again if the leadership transfer times out.
     this.mayAnswer = false;
     this.readiness.halt();
     this.readPoints.halt();
@@ -371,7 +372,8 @@ export class Replica implements LoopSink {
       timers,
       report,
       firstSendingId: randomUint32(env.entropy),
-      // What comes after it must still be in the log, and be little: an entry takes longer than its history.
+      // The entries after a view must still be in the log, and should be few: replaying an entry is slower
+      // than copying its history.
       viewEntriesMax: Math.max(1, Math.floor(config.snapshot.logEntriesMax / 64)),
       chunkBytesMax: config.snapshot.chunkBytes,
       openView: () => this.writer.openView(tablePrefixes(tableKinds)),
@@ -384,7 +386,7 @@ export class Replica implements LoopSink {
     });
   }
 
-  /** Another member is to take over otherwise. */
+  /** False while this node has diverged or is transferring leadership. */
   private get mayLead(): boolean {
     return this.mayAnswer && !this.raft.isTransferring;
   }
@@ -405,7 +407,10 @@ export class Replica implements LoopSink {
     this.context.clients.notifyLeader({ kind: 'leader', leaderId, term, clusterTimeMs, why });
   }
 
-  /** Every stamp that enters the log is seen here: the next leader goes on from the newest in its own. */
+  /**
+   * Passes every logged timestamp to the cluster clock, since a new leader continues from the newest in its
+   * log.
+   */
   private observeStamps(entries: readonly LogEntry[]): void {
     const [first] = entries;
     if (first === undefined) return;
@@ -446,7 +451,7 @@ export class Replica implements LoopSink {
     return [...voters, ...outgoingVoters].some((voter) => voter !== this.context.nodeId);
   }
 
-  /** Who the members are is decided, by an entry that was applied. */
+  /** Called when a membership entry has been applied. */
   private membersApplied(members: AppliedConfiguration): void {
     this.context.view.apply(members);
     this.context.noteMembers(members);
@@ -456,7 +461,7 @@ export class Replica implements LoopSink {
     this.context.env.report({ kind: 'membersChanged', index: members.index, voters, learners });
   }
 
-  /** Its disk is nearly full: another member, which may have room, is to lead. */
+  /** Transfers leadership because the disk is nearly full and another member may have space. */
   private handOverForRoom(): void {
     if (!this.hasOtherVoters) return;
     this.context.env.report({ kind: 'handsOverForRoom' });

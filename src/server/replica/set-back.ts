@@ -1,10 +1,12 @@
-// A member whose disk is that of an earlier time cannot know it by itself: everything on it fits together. A
-// leader that is still there knows: it never names more as committed to a member than that member has
-// acknowledged, durably. When the log ends before that, the member has forgotten what it promised, and votes
-// perhaps: its log counts as damaged from then on. Said once it may be a wrong bit, for which the core has
-// the link closed; said again on the next one it is so. A leader that came later finds out where the log ends
-// and sends the rest, without a word. Where it is the others that have forgotten, their leader has another
-// history, which is believed when it is said again as well. Pure.
+// Detects that this member's disk was rolled back to an earlier state. The member cannot see that alone,
+// because the disk is self-consistent. But a leader never sends a member a commit index above what that
+// member has durably acknowledged. If the log ends before it, the member has forgotten its promises, possibly
+// including votes, and its log is treated as corrupt.
+//
+// One such heartbeat may be a bit flip, for which the core closes the link. A second, on a new connection,
+// proves the rollback. A leader elected later simply finds the end of the log and sends the rest. If the
+// other members were rolled back instead, their leader has a different history, which is also believed only
+// the second time. Pure.
 
 import type { Heartbeat } from '../../raft/messages.js';
 import type { LogIndex, Term } from '../../raft/types.js';
@@ -16,10 +18,10 @@ interface OwnLog {
 
 export class SetBackDisk {
   private wasTold = false;
-  /** The commit index when a leader last had another history. */
+  /** The commit index when a leader last contradicted this member's history. */
   private contradictedAt: LogIndex | undefined;
 
-  /** Whether the heartbeat proves that this member has forgotten entries which it acknowledged. */
+  /** Whether the heartbeat proves that this member has lost entries that it acknowledged. */
   isProvedBy({ term, leaderCommit }: Heartbeat, { currentTerm, lastIndex }: OwnLog): boolean {
     if (term < currentTerm) return false;
     const isProved = leaderCommit > lastIndex && this.wasTold;
@@ -28,9 +30,9 @@ export class SetBackDisk {
   }
 
   /**
-   * Whether the history that a leader has just contradicted was contradicted before: this member will stay
-   * stopped until somebody decides. A leader that has another one says so with each heartbeat, and nothing is
-   * committed here in between.
+   * Records a contradiction, and returns whether it is the second at this commit index. If so, the member
+   * stops until an operator intervenes. A leader with a different history contradicts it in every heartbeat,
+   * and nothing is committed here in between.
    */
   isContradicted({ commitIndex }: { readonly commitIndex: LogIndex }): boolean {
     const isAgain = this.contradictedAt === commitIndex;

@@ -1,8 +1,9 @@
-// Writes the applied state to the store in groups, off every answer's path: one batch at a time, each
-// ending with the applied record, so that the store is at any moment exactly the state at its applied
-// index. A rejected batch stops the node: what the store holds after that is nobody's to guess. In between it
-// removes what compaction has made superfluous, a little at a time, and pauses so that views can be
-// captured. Nothing is removed while a view is open.
+// Flushes the applied state to the store, off the response path. One batch is written at a time, and each
+// ends with the applied record, so the store always holds exactly the state at its applied index. A failed
+// batch stops the node, because the store's contents are then unknown.
+//
+// Between flushes it removes compacted history in small batches, and pauses so that views can be captured.
+// Nothing is removed while a view is open.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
@@ -13,8 +14,8 @@ import type { ReplicaContext } from './context.js';
 import { HistoryPins } from './history-pins.js';
 
 /**
- * Between two removals others have twice as long as the last one took, and at least this: under full writes
- * it still removes as much as these make superfluous.
+ * After a removal, pause twice as long as it took, and at least `removalRestMsMin`. Removal still keeps up
+ * with a full write load.
  */
 const removalRestFactor = 2;
 const removalRestMsMin: Millis = 5;
@@ -28,11 +29,11 @@ export interface StoreWriterContext extends Pick<ReplicaContext, 'stateMachine' 
 
 /** What the writer needs of its replica. */
 export interface StoreWriterHost {
-  /** No entry is half applied: what has gathered is the state at an applied index. */
+  /** Whether no entry is partly applied, so that the memtable holds the state at an applied index. */
   mayFreeze(): boolean;
-  /** Applying may go on, if it waited. */
+  /** Called after each batch, so that a waiting applier can resume. */
   onProgress(): void;
-  /** Nobody needs history as it is in the store. */
+  /** Whether compacted history may be removed from the store now. */
   mayRemove(): boolean;
 }
 
@@ -46,13 +47,13 @@ export class StoreWriter {
   private halted = false;
   private isDraining = false;
   private afterDrain: (() => void) | undefined;
-  /** What was gathered to be removed waits for the batch under way. */
+  /** A removal batch is prepared and waits for the current batch to finish. */
   private hasGathered = false;
   private isGathering = false;
   private removalPriorityUntilMs: Millis = 0;
   private removalTimer: TimerHandle | undefined;
   private removalBeganMs: Millis = 0;
-  /** Somebody waits until the store holds this entry. */
+  /** Flush without delay until the store holds this index. */
   private soughtIndex: LogIndex = 0;
 
   constructor(context: StoreWriterContext, host: StoreWriterHost) {
@@ -70,13 +71,15 @@ export class StoreWriter {
     return this.writing && stateMachine.activeBytes > backlogGroups * config.store.groupBytesMax;
   }
 
-  /** Entries without effects count too: an idle node's store catches up with its applied index. */
+  /** Entries without effects count too, so that an idle node's store catches up with its applied index. */
   private get isBehindApplied(): boolean {
     const { appliedIndex, durableAppliedIndex } = this.context.stateMachine;
     return durableAppliedIndex < appliedIndex;
   }
 
-  /** Something was applied: starts a group when it is large enough, else lets the interval gather more. */
+  /**
+   * Called after applying. Flushes now if the memtable is large enough, and otherwise when the interval ends.
+   */
   noteApplied(): void {
     if (this.halted || this.writing) return;
     const { stateMachine, config, env } = this.context;
@@ -85,15 +88,15 @@ export class StoreWriter {
     else this.timer ??= env.timers.set(config.store.groupIntervalMs, () => this.onInterval());
   }
 
-  /** Writes what was applied so far without waiting for more. */
+  /** Flushes everything applied so far without waiting for the interval. */
   hasten(): void {
     this.soughtIndex = this.context.stateMachine.appliedIndex;
     this.noteApplied();
   }
 
   /**
-   * A view of the store with at least what is durable now, and with the tables of these key prefixes. Its first
-   * read waits for a pause between two batches.
+   * Opens a view that contains at least what is durable now, including the tables with these key prefixes.
+   * Its first read waits for a pause between two batches.
    */
   openView(tables: readonly ByteString[]): StoreView {
     const view = this.pins.request(tables);
@@ -106,7 +109,7 @@ export class StoreWriter {
     if (this.isRemovalPending) this.pins.expireOverdue(isDiskLow);
   }
 
-  /** Writes everything applied so far, then calls `done`. Used once, when the node closes. */
+  /** Flushes everything applied so far, then calls `done`. Called once, when the node closes. */
   drain(done: () => void): void {
     this.isDraining = true;
     this.afterDrain = done;
@@ -120,7 +123,7 @@ export class StoreWriter {
     this.endRemovals();
   }
 
-  /** Starts the work between groups that is due: capturing a view, or removing compacted history. */
+  /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
   remove(): void {
     const { env, stateMachine } = this.context;
     if (!this.writing) this.startBetweenGroups();
@@ -150,7 +153,7 @@ export class StoreWriter {
     return isWithinPriority && !this.pins.isPinned && this.isRemovalPending && this.host.mayRemove();
   }
 
-  /** Returns false if there is nothing to start. No batch is in progress. */
+  /** Returns false if there is nothing to start. Requires that no batch is in progress. */
   private startBetweenGroups(): boolean {
     if (this.isEnding) return false;
     if (this.hasGathered && !this.pins.isPinned) this.writeRemoval();
@@ -167,7 +170,7 @@ export class StoreWriter {
     });
   }
 
-  /** Nothing is begun any more that need not be. */
+  /** No optional work starts once this is true. */
   private get isEnding(): boolean {
     return this.halted || this.isDraining;
   }
@@ -179,7 +182,7 @@ export class StoreWriter {
 
   private write(): void {
     this.clearTimer();
-    // The end of the entry calls `noteApplied` again.
+    // `noteApplied` is called again when the entry is fully applied.
     if (!this.host.mayFreeze()) return;
     const operations = this.context.stateMachine.freeze();
     if (operations === undefined) {
@@ -211,7 +214,7 @@ export class StoreWriter {
         return;
       }
       stateMachine.removal.written();
-      // No rest while a view waits for the removal.
+      // Skip the pause while a view waits for the removal.
       const restMs = this.pins.hasRequests
         ? 0
         : removalRestFactor * (env.clock.nowMs() - this.removalBeganMs);
@@ -225,7 +228,7 @@ export class StoreWriter {
     });
   }
 
-  /** A batch has ended: what comes next? */
+  /** Starts the next piece of work after a batch has finished. */
   private goOn(): void {
     if (this.isDraining) this.write();
     else if (!this.startBetweenGroups() && this.isBehindApplied) this.noteApplied();

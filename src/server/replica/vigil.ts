@@ -1,6 +1,6 @@
-// What is not well with a member, in words for those who operate it: a slow or hung disk, a peer that is far
-// away, and why there is no leader. Told as events when it begins and when it changes, and kept as words for
-// status and clients. Must never change what the member does.
+// Monitors a member's health: a slow or hung disk, high peer latency, unreachable peers, and why there is no
+// leader. It reports an event when a problem starts or changes, and describes current problems for `status`
+// and client errors. It never affects the member's behaviour.
 
 import { assertNever } from '../../base/assert.js';
 import type { Millis, NodeId } from '../../base/env.js';
@@ -31,22 +31,22 @@ const answerWords: Readonly<Record<VoterAnswer, string>> = {
   silent: 'has not answered',
 };
 
-/** A sync that takes this part of the shortest election timeout is slow. */
+/** A sync is slow if it takes more than this fraction of the minimum election timeout. */
 const slowShare = 0.2;
-/** A round trip that takes this part of it is long. */
+/** A round trip is slow if it takes more than this fraction of the minimum election timeout. */
 const farShare = 1 / 3;
-/** Words of why there is no leader are told at most this often. */
+/** The minimum interval between reports of why there is no leader. */
 const tellAgainMs = 5_000;
 
 /**
- * A member that has spoken to this node for so long without being reached is not where it is dialed: a dial
- * takes three seconds at most, and another one follows within a second.
+ * A member that has an inbound link but stays unreachable this long is not at the dialed address. A dial
+ * takes at most three seconds, and the next follows within one.
  */
 const elsewhereAfterMs = 10_000;
 
 type DiskState = 'quick' | 'slow' | 'hung';
 
-/** A member that speaks to this node, and is dialed in vain. */
+/** A member that has an inbound link but cannot be dialed. */
 interface Unreached {
   readonly dialed: string;
   readonly from: string;
@@ -64,13 +64,13 @@ export class Vigil {
   private readonly unreached = new Map<NodeId, Unreached>();
   private told = { words: '', atMs: -Infinity };
 
-  /** `noLeaderChanged`: clients are to know why. */
+  /** `noLeaderChanged` passes the new explanation on to clients. */
   constructor(context: VigilContext, noLeaderChanged: (words: string) => void) {
     this.context = context;
     this.noLeaderChanged = noLeaderChanged;
   }
 
-  /** What is not well now, in words; empty when all is. */
+  /** The current warnings. Empty if the member is healthy. */
   get trouble(): string {
     const { raft } = this.context;
     const words: string[] = [];
@@ -85,7 +85,7 @@ export class Vigil {
     return words.join('; ');
   }
 
-  /** Why there is no leader, as far as this node knows. */
+  /** Explains why there is no leader, as far as this node knows. */
   noLeaderWords(): string {
     const { raft, peers, view, nodeId } = this.context;
     const words: string[] = [];
@@ -103,7 +103,7 @@ export class Vigil {
     return words.length === 0 ? 'an election is due' : words.join(', ');
   }
 
-  /** Looks around. Call it from time to time. */
+  /** Runs all checks. Call it periodically. */
   check(): void {
     this.checkDisk();
     this.checkRoundTrips();
@@ -115,7 +115,7 @@ export class Vigil {
     return this.context.config.raft.electionTimeoutMsMin * slowShare;
   }
 
-  /** How long the disk has been about what it has now. */
+  /** How long the current WAL write has been in progress. */
   private get busyMs(): Millis {
     const { raft, env } = this.context;
     return raft.diskBusySinceMs === undefined ? 0 : env.clock.nowMs() - raft.diskBusySinceMs;
@@ -179,7 +179,7 @@ export class Vigil {
       const from = peers.cameFrom(peer);
       const dialed = view.addressOf(peer);
       const known = this.unreached.get(peer);
-      // Whoever is not reached has to greet again, and speaks on after that.
+      // An unreachable peer is made to repeat its handshake, so tolerate a short gap in its inbound link.
       const isGone = from === undefined && nowMs - (known?.spokenMs ?? -Infinity) > greetingTimeoutMs;
       if (isGone || dialed === undefined || peers.isUp(peer)) {
         this.unreached.delete(peer);
@@ -208,7 +208,7 @@ export class Vigil {
     }
     this.leaderlessSinceMs ??= nowMs;
     const forMs = nowMs - this.leaderlessSinceMs;
-    // An election in good order is over by then.
+    // A normal election finishes within one election timeout.
     if (forMs < config.raft.electionTimeoutMsMax || nowMs - this.told.atMs < tellAgainMs) return;
     const words = this.noLeaderWords();
     if (words === this.told.words) return;

@@ -1,19 +1,19 @@
-// What people who operate a node see of snapshots and of catching up: figures for the metrics, and a line in
-// the log while a member waits. Only shown: nothing may be decided by them.
+// Snapshot statistics for the metrics, and a periodic log event while a member recovers from corruption. For
+// display only: no decision may depend on them.
 
 import type { Report, Timers } from '../../base/env.js';
 import type { EventOf, NodeEvent } from '../events.js';
 import type { Raft } from '../../raft/raft.js';
 
-/** Why a staging store goes that nothing went wrong with. */
+/** Reasons for removing a staging store that has not failed. */
 export const whyRemoved: Readonly<Record<EventOf<'stagingRemoved'>['why'], string>> = {
   idle: 'nothing came for it',
   unneeded: 'it is not needed any more',
 };
 
-/** Since the start of the process. */
+/** Totals since the process started. */
 export interface SnapshotFigures {
-  /** Keys and values of all snapshots that were begun, and of those made durable here. */
+  /** Bytes of keys and values sent in all snapshots, finished or not, and bytes received and made durable. */
   readonly bytesSent: number;
   readonly bytesReceived: number;
 }
@@ -24,14 +24,14 @@ const catchingUpReportMs = 10_000;
 
 type Sent = Pick<SnapshotFigures, 'bytesSent'>;
 
-/** A replica that runs, and what those before it in this process have sent. */
+/** The running replica, plus the totals of earlier replicas in this process. */
 export interface SnapshotSource {
   readonly sentBefore: Sent;
   readonly replica: { readonly sender: { readonly bytesSent: number } };
   readonly installer: { readonly receiver: { readonly bytesWritten: number } };
 }
 
-/** All that this process has sent through the replica that runs; nothing before the first one. */
+/** The bytes sent by this process, including the running replica. Zero before the first replica. */
 export function sentThrough(source: Omit<SnapshotSource, 'installer'> | undefined): Sent {
   if (source === undefined) return { bytesSent: 0 };
   const { sentBefore, replica } = source;
@@ -45,7 +45,9 @@ export function figuresOf(source: SnapshotSource | undefined): SnapshotFigures {
   };
 }
 
-/** Says every ten seconds what a member whose disk was damaged waits for, until it votes again. */
+/**
+ * Logs the progress of a member that recovers from disk corruption, every ten seconds until it votes again.
+ */
 export function reportCatchingUp(
   env: { readonly timers: Timers; readonly report: Report<NodeEvent> },
   replica: { readonly raft: CatchingUp; readonly isHalted: boolean },

@@ -1,8 +1,10 @@
-// One snapshot on its way to one peer: offer, cursor, history after it, what was written meanwhile,
-// sessions, applied record. While others write, nearly half of the time is left to them. Must never have
-// more than the window unacknowledged, nor finish on a view while its store is far ahead of it: the
-// receiver would need a log that is gone by then. A rule of the core is not decided here: the peer's log is
-// told of the snapshot by whoever started this.
+// Sends one snapshot to one peer. After the offer and the peer's cursor, it sends the history after the
+// cursor, the history written meanwhile, the tables (such as sessions), and the applied record. Under write
+// load it leaves nearly half of the time to writes.
+//
+// At most one window of chunks is unacknowledged. It moves to a newer view rather than finish on one far
+// behind the store, because the receiver would need log entries that are gone by then. Notifying the Raft
+// core is left to the caller.
 
 import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -18,25 +20,27 @@ import type {
 } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
 
-/** Keys and values of a chunk, or one larger record: with its frame it stays under 256 KiB. */
+/**
+ * Bytes of keys and values per chunk, which keeps the frame under 256 KiB. A single larger record is allowed.
+ */
 export const chunkBytesDefault = 200 * 1_024;
 
-/** Records of a chunk: what the receiver does with them in one go takes about two milliseconds. */
+/** Records per chunk. The receiver processes this many in about two milliseconds. */
 const chunkRecordsMax = 512;
 
-/** Chunks sent and not answered. Both sides keep to it. */
+/** Chunks that may be unacknowledged. Both sides enforce this. */
 export const windowChunks = 2;
 
-/** Without any progress for this long it is given up. */
+/** The transfer fails after this long without progress. */
 const patienceMs = 10_000;
-/** Until a full link, or the own store that is behind the receiver's, is tried again. */
+/** The retry delay when the link is full, or the local store is behind the receiver's. */
 const retryMs = 100;
-/** While others write, the rest after each page, as a part of what reading it took; and the longest one. */
+/** The pause after each page under write load, as a fraction of the time to read it, and its upper bound. */
 const restPart = 0.75;
 const restMsMax: Millis = 100;
 /**
- * Views of one snapshot. Beyond, writes are nearly as fast as its sending: a newer view gains next to
- * nothing.
+ * Views per snapshot. If more are needed, writes are nearly as fast as the transfer and a newer view gains
+ * little.
  */
 const viewsMax = 16;
 
@@ -45,18 +49,18 @@ export interface OutgoingOptions {
   readonly sendingId: number;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** A view older than this many entries is followed by a newer one before the snapshot ends. */
+  /** If the view lags the store by more entries than this, the snapshot continues on a newer view. */
   readonly viewEntriesMax: number;
-  /** Bytes of keys and values of one chunk, or one larger record. */
+  /** Bytes of keys and values per chunk. A single larger record is allowed. */
   readonly chunkBytesMax: number;
-  /** A view with all tables and at least what is durable now. May throw a KvorumError. */
+  /** Opens a view with all tables and at least what is durable now. May throw a `KvorumError`. */
   openView(): StoreView;
-  /** What the store holds durably; a view opened now shows this or more. */
+  /** The store's durable index. A view opened now is at this index or later. */
   durableAppliedIndex(): number;
-  /** Grows while anybody writes. */
+  /** Used to detect write load. */
   appliedIndex(): number;
   send(frame: SnapshotFrame): boolean;
-  /** The store gave back other bytes than were written to it. Comes after `ended`. */
+  /** Called after `ended` if the local store is corrupt. */
   damaged(error: Error): void;
   /** Called once, never before `start` returns. */
   ended(outcome: SendOutcome): void;
@@ -64,9 +68,9 @@ export interface OutgoingOptions {
 
 export interface SendOutcome {
   readonly installed: boolean;
-  /** By the peer, which may refuse again. */
+  /** The peer rejected the snapshot, and may do so again. */
   readonly refused: boolean;
-  /** The own store could not be read, and may not be the next time either. */
+  /** The local store could not be read, and may fail again. */
   readonly unreadable: boolean;
   readonly reason: string;
 }
@@ -76,26 +80,26 @@ export class OutgoingSnapshot {
   private readonly options: OutgoingOptions;
   private state: 'reading' | 'offered' | 'behind' | 'sending' | 'over' = 'reading';
   private reader: SnapshotReader | undefined;
-  /** Of a view that is to take the place of that one. */
+  /** The reader of the view that will replace the current one. */
   private nextReader: SnapshotReader | undefined;
-  /** Of the newest view. */
+  /** The state of the newest view. */
   private applied: ViewState | undefined;
   private viewIndex = 0;
   private views = 0;
-  /** Entries that the view before this one was behind the store when its history was sent. */
+  /** How many entries the previous view lagged the store when its history had been sent. */
   private lag = Infinity;
   private part: SnapshotPart = 'history';
-  /** History through here was cut into chunks, or is at the receiver already. */
+  /** History through this position is already in chunks or at the receiver. */
   private place: HistoryPlace = { revision: 0, sub: 0 };
-  /** The next chunk, cut and not yet sent. */
+  /** The next chunk, built but not sent yet. */
   private ready: readonly StoreRecord[] | undefined;
   private sent = 0;
   private acknowledged = 0;
   private filling = false;
-  /** Applied when the last page was read. */
+  /** The applied index when the last page was read. */
   private seenIndex = 0;
   private patience: TimerHandle | undefined;
-  /** Until then nothing is sent. */
+  /** Nothing is sent while this timer runs. */
   private pause: TimerHandle | undefined;
   private sentBytes = 0;
 
@@ -104,17 +108,17 @@ export class OutgoingSnapshot {
     this.sendingId = options.sendingId;
   }
 
-  /** Entries after this one must stay in the log: the peer goes on there. */
+  /** Entries after this index must stay in the log, because the peer resumes replication there. */
   get pinnedIndex(): number {
     return this.viewIndex;
   }
 
-  /** Keys and values sent, bytes. */
+  /** Bytes of keys and values sent. */
   get bytesSent(): number {
     return this.sentBytes;
   }
 
-  /** Keys and values read and not yet sent, bytes. */
+  /** Bytes of keys and values read but not sent yet. */
   get bytesHeld(): number {
     return (this.reader?.bytesHeld ?? 0) + recordsBytes(this.ready ?? []);
   }
@@ -124,7 +128,7 @@ export class OutgoingSnapshot {
     this.openNewView(() => this.offer());
   }
 
-  /** Ends without telling anyone. */
+  /** Stops without calling `ended`. */
   cancel(): void {
     this.state = 'over';
     this.reader?.close();
@@ -135,7 +139,7 @@ export class OutgoingSnapshot {
     }
   }
 
-  /** Throws `PROTOCOL` for an answer that no receiver gives. */
+  /** Throws `PROTOCOL` for an invalid response. */
   receive(frame: SnapshotCursor | SnapshotResult): void {
     if (this.state === 'over') return;
     if (frame.kind === 'snapshotCursor') {
@@ -186,8 +190,8 @@ export class OutgoingSnapshot {
   }
 
   /**
-   * The receiver may hold more than this node's store, from a sender that was further: what it holds is
-   * committed, so this store will hold it soon.
+   * Starts sending once the view has reached the receiver's cursor. The receiver may be ahead of this store,
+   * thanks to an earlier sender. Its data is committed, so this store will catch up soon.
    */
   private beginWhenAhead(): void {
     const revision = this.applied?.applied.revision ?? 0;
@@ -202,7 +206,7 @@ export class OutgoingSnapshot {
     }
   }
 
-  /** Sends what the window takes, and has one chunk more at hand. */
+  /** Fills the window, and prepares one more chunk. */
   private pump(): void {
     while (this.state === 'sending' && !this.filling && this.pause === undefined) {
       if (this.ready === undefined && !this.cut()) return;
@@ -211,7 +215,8 @@ export class OutgoingSnapshot {
   }
 
   /**
-   * Whether the next chunk is ready; if not, either it will be, and `pump` is called then, or all was sent.
+   * Prepares the next chunk. Returns false if everything was sent, or if a read is in progress that will call
+   * `pump`.
    */
   private cut(): boolean {
     const { reader } = this;
@@ -229,8 +234,7 @@ export class OutgoingSnapshot {
     }
     if (this.part === 'history') {
       const lag = this.options.durableAppliedIndex() - this.viewIndex;
-      // Each view takes less time than the one before, unless writes are faster than the sending: then it
-      // ends.
+      // The lag shrinks with each view, unless writes outpace the transfer. In that case finish on this view.
       if (lag > this.options.viewEntriesMax && lag < this.lag && this.views < viewsMax) {
         this.lag = lag;
         this.continueOnNewView();
@@ -275,7 +279,7 @@ export class OutgoingSnapshot {
     });
   }
 
-  /** If others write. */
+  /** Pauses if entries were applied since the last page. */
   private restAfter(readingMs: Millis): void {
     const index = this.options.appliedIndex();
     const restMs = index > this.seenIndex ? Math.min(restPart * readingMs, restMsMax) : 0;
@@ -283,7 +287,10 @@ export class OutgoingSnapshot {
     if (restMs > 0) this.pauseFor(restMs, () => this.pump());
   }
 
-  /** If it cannot, the snapshot ends on the view that it has: the log goes on from there. */
+  /**
+   * If compaction rules out a new view, the snapshot finishes on the current one and the log supplies the
+   * rest.
+   */
   private continueOnNewView(): void {
     this.filling = true;
     const { reader } = this;
@@ -295,13 +302,13 @@ export class OutgoingSnapshot {
     this.openNewView(goOn, goOn);
   }
 
-  /** `compacted`: other history is gone from it than from the first view. */
+  /** Calls `compacted` instead of `then` if history was removed since the first view. */
   private openNewView(
     then: () => void,
     compacted = (): void => this.fail('history was compacted while it was sent'),
   ): void {
     this.views++;
-    // What comes after the view in use must stay until there is another one.
+    // Entries after the current view stay pinned until the new view replaces it.
     if (this.reader === undefined) this.viewIndex = this.options.durableAppliedIndex();
     let view: StoreView;
     try {
@@ -319,7 +326,7 @@ export class OutgoingSnapshot {
       if (found === undefined) return this.failRead(error);
       this.nextReader = undefined;
       const before = this.applied?.removal ?? found.removal;
-      // The receiver may miss what only the first view had. It is told so with the next offer.
+      // The receiver may lack records that only the first view had. The next offer reports the removal to it.
       if (found.removal.begun !== before.begun || found.removal.done !== before.done) {
         reader.close();
         return compacted();
@@ -344,7 +351,7 @@ export class OutgoingSnapshot {
     });
   }
 
-  /** Something happened: patience begins anew. */
+  /** Restarts the stall timeout after progress. */
   private renewPatience(): void {
     const { timers } = this.options;
     if (this.patience !== undefined) timers.clear(this.patience);
@@ -357,7 +364,7 @@ export class OutgoingSnapshot {
     return new KvorumError('PROTOCOL', fact);
   }
 
-  /** Other bytes than were written come back for every peer, and for this node's own reads too. */
+  /** Corruption affects every peer and this node's own reads too, so it stops the node. */
   private failRead(error: Error | undefined): void {
     this.fail(error?.message ?? 'the store cannot be read', true);
     if (KvorumError.is(error, 'CORRUPT')) this.options.damaged(error);

@@ -1,7 +1,7 @@
-// Takes a snapshot from another member into a staging store, chunk by chunk, each durable before it is
-// answered, and hands the store over when it is whole and verified. Must never touch the store and the log
-// that are in use, nor stop the node: whatever goes wrong here gives the snapshot up, and the next one goes
-// on after what is durable, or begins from nothing when that cannot be trusted.
+// Receives a snapshot chunk by chunk into a staging store, and hands that store over once it is complete,
+// durable and verified. It never touches the live store or log, and never stops the node. Any failure
+// abandons the transfer. The next one resumes after the durable data, or starts over if that data cannot be
+// trusted.
 
 import { assertNever, defined } from '../../base/assert.js';
 import type { Clock, Done, Millis, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
@@ -22,7 +22,7 @@ import { whyRemoved } from './figures.js';
 import { windowChunks } from './outgoing.js';
 import { StagingStore } from './staging-store.js';
 
-/** A store that holds the whole state at an index, closed. */
+/** A closed store that holds the complete state at an index. */
 export interface StagedSnapshot {
   readonly storeName: string;
   readonly index: number;
@@ -31,45 +31,46 @@ export interface StagedSnapshot {
 
 export interface SnapshotReceiverOptions {
   readonly stores: Stores;
-  /** Snapshots of a format level above its own are refused. */
+  /** Snapshots of a format level that this software does not support are rejected. */
   readonly software: Software;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly report: Report<NodeEvent>;
-  /** Whether the disk has room for more than the member itself needs. Asked for each frame. */
+  /** Whether the disk has space beyond the member's own reserve. Called for each frame. */
   hasRoom(): boolean;
-  /** The store that snapshots are received into; the same until it was handed over and released. */
+  /** The name of the staging store. It stays the same until the store is handed over and released. */
   stagingName(): string;
-  /** Whether a snapshot of this index and term would help: the own log and store do not have it. */
+  /** Whether a snapshot at this index and term is needed, because the local log and store lack that entry. */
   isNeeded(index: number, term: number): boolean;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
   /**
-   * A snapshot is whole. Its store is the caller's from here on; until `released` is called, offers are
-   * refused. Call it when the store was installed or removed, so that `stagingName` names another one.
+   * Hands a complete snapshot's store to the caller. Offers are rejected until `released` is called. Call it
+   * after installing or removing the store, when `stagingName` returns a new name.
    */
   staged(snapshot: StagedSnapshot, released: () => void): void;
 }
 
-/** A staging store that nothing came for in this time is removed. */
+/** A staging store that receives nothing for this long is removed. */
 const idleMs: Millis = 600_000;
 const checkIntervalMs: Millis = 10_000;
 const noRoom = 'the disk is nearly full';
 /**
- * Chunks that are written together, and that may be answered before they are: the sender goes on meanwhile.
- * On a busy machine most of the time of a small batch is waiting. After a crash only the cursor counts.
+ * Chunks per write batch. This many may be acknowledged before they are written, so the sender keeps going:
+ * on a busy machine a small batch spends most of its time waiting. That is safe, because after a crash only
+ * the cursor counts.
  */
 const aheadChunks = 8;
 
 interface Incoming {
   readonly peer: NodeId;
   readonly offer: SnapshotOffer;
-  /** The cursor was sent: chunks may come. */
+  /** The cursor has been sent, so chunks may arrive. */
   isReady: boolean;
-  /** Sequence of the next chunk to arrive. */
+  /** The sequence number of the next expected chunk. */
   next: number;
-  /** Sequence of the last chunk that the sender has got an answer to. */
+  /** The sequence number of the last acknowledged chunk. */
   answered: number;
-  /** Arrived and not yet written; the first ones may be on their way to the disk. */
+  /** Chunks received but not durable yet. The first ones may be in the current write batch. */
   readonly queue: SnapshotChunk[];
 }
 
@@ -79,7 +80,7 @@ export class SnapshotReceiver {
   private incoming: Incoming | undefined;
   /** The newest snapshot that was offered and needed. */
   private wanted: SnapshotOffer | undefined;
-  /** What is to be done with the staging store as soon as nothing is asked of it. */
+  /** What to do with the staging store once it is idle. */
   private ending: 'close' | 'remove' | undefined;
   private handedOver = false;
   private closed = false;
@@ -98,7 +99,7 @@ export class SnapshotReceiver {
     this.watch();
   }
 
-  /** Snapshots begun, and how they ended, since the start. */
+  /** Counts of snapshots started, staged and failed since this receiver was created. */
   get begun(): number {
     return this.begunCount;
   }
@@ -111,19 +112,19 @@ export class SnapshotReceiver {
     return this.failedCount;
   }
 
-  /** Keys and values made durable since the start, bytes. */
+  /** Bytes of keys and values made durable since this receiver was created. */
   get bytesWritten(): number {
     return this.writtenBytes;
   }
 
-  /** Keys and values that arrived and are not yet durable, bytes. */
+  /** Bytes of keys and values received but not durable yet. */
   get bytesHeld(): number {
     let bytes = 0;
     for (const chunk of this.incoming?.queue ?? []) bytes += recordsBytes(chunk.records);
     return bytes;
   }
 
-  /** Throws `PROTOCOL`, and gives the snapshot up, for a sender that does not keep to the window. */
+  /** Abandons the snapshot and throws `PROTOCOL` if the sender exceeds the window. */
   receive(peer: NodeId, frame: SnapshotOffer | SnapshotChunk): void {
     if (this.closed) return;
     if (frame.kind === 'snapshotOffer') this.receiveOffer(peer, frame);
@@ -131,12 +132,12 @@ export class SnapshotReceiver {
     this.advance();
   }
 
-  /** The link to the peer is gone; what has arrived stays for the next incoming. */
+  /** Abandons the peer's transfer. The staged data is kept for the next one. */
   linkDown(peer: NodeId): void {
     if (this.incoming?.peer === peer) this.abandon(`the link to node ${peer} is down`);
   }
 
-  /** Gives up what arrives and closes the staging store, which stays for the next start. Once. */
+  /** Abandons the transfer and closes the staging store, which is kept for the next start. Call it once. */
   close(done: Done): void {
     this.incoming = undefined;
     this.closed = true;
@@ -171,7 +172,7 @@ export class SnapshotReceiver {
     const { incoming } = this;
     const { sendingId, sequence } = chunk;
     if (incoming?.peer !== peer || incoming.offer.sendingId !== sendingId) {
-      // Late, of a snapshot that is over here: nothing comes of it, and its sender need not wait to learn it.
+      // A late chunk of a finished transfer. Reject it, so that its sender need not wait for a timeout.
       this.answer(peer, sendingId, sequence, 'refused', 'this snapshot is over');
       return;
     }
@@ -185,14 +186,14 @@ export class SnapshotReceiver {
       this.refuse(incoming, sequence, `chunk ${sequence} came where ${incoming.next} was due`);
       return;
     }
-    // What has arrived stays: once there is room, the next snapshot goes on after it.
+    // The staged data is kept, so the next snapshot resumes after it once there is space.
     if (!this.options.hasRoom()) return this.refuse(incoming, sequence, noRoom);
     incoming.next++;
     incoming.queue.push(chunk);
     this.answerArrived(incoming);
   }
 
-  /** What ends the snapshot is answered by what becomes of it. */
+  /** Acknowledges queued chunks early. The final chunk is acknowledged only with the snapshot's outcome. */
   private answerArrived(incoming: Incoming): void {
     const { peer, offer, queue } = incoming;
     const written = incoming.next - 1 - queue.length;
@@ -203,7 +204,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Does what is to be done next, if nothing is under way. */
+  /** Starts the next operation, unless the staging store is busy. */
   private advance(): void {
     if (this.staging.isBusy) return;
     if (this.ending !== undefined) return this.endStaging(this.ending);
@@ -239,8 +240,8 @@ export class SnapshotReceiver {
       taken = take(this.staging.writer, chunks);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      // `PROTOCOL`: a chunk is wrong, what was there before is not. `FORMAT`: it came to a level that this
-      // software does not know.
+      // `PROTOCOL`: this chunk is invalid, but earlier data is fine. `FORMAT`: the snapshot has reached a
+      // format level that this software does not support.
       if (error.code === 'PROTOCOL' || error.code === 'FORMAT')
         this.refuse(incoming, incoming.next - 1, error.message);
       else this.onStoreFailure(error);
@@ -272,7 +273,7 @@ export class SnapshotReceiver {
     this.wanted = undefined;
     this.staging.close((error, storeName) => {
       if (error !== undefined || this.closed) {
-        // It is whole all the same: the next snapshot goes on at its end.
+        // The store is still complete, so the next snapshot resumes at its end.
         this.handedOver = false;
         this.answer(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node stops');
       } else {
@@ -285,12 +286,12 @@ export class SnapshotReceiver {
     });
   }
 
-  /** The store is closed, and removed when it is damaged or in the way of what the node needs more. */
+  /** Closes the staging store, and removes it if it is corrupt or the disk is full. */
   private onStoreFailure(error: Error): void {
     const { report } = this.options;
     const { message } = error;
     const failure = { error: message, details: KvorumError.is(error) ? error.details : {} };
-    // A store that refused once is not asked again: the next snapshot opens it anew.
+    // A store that has failed is never reused. The next snapshot reopens it.
     this.ending = 'remove';
     if (KvorumError.is(error, 'CORRUPT')) {
       report({ kind: 'stagingDamaged', ...failure });
@@ -318,7 +319,7 @@ export class SnapshotReceiver {
     if (this.incoming === incoming) this.abandon(message);
   }
 
-  /** Another sender would wait out its patience for an answer, with its log kept for it. */
+  /** Rejects a different sender explicitly. Otherwise it would pin its log until it timed out. */
   private replace(incoming: Incoming, offering: NodeId): void {
     const reason = `node ${offering} offers another one`;
     if (incoming.peer === offering) this.abandon(reason);
@@ -347,7 +348,10 @@ export class SnapshotReceiver {
     this.lastActivityMs = this.options.clock.nowMs();
   }
 
-  /** Looks from time to time whether the staging store, also one of an earlier process, is of any use. */
+  /**
+   * Periodically removes a staging store that is idle or no longer needed, including one left by an earlier
+   * process.
+   */
   private watch(): void {
     this.timer = this.options.timers.set(checkIntervalMs, () => {
       this.watch();
@@ -378,17 +382,14 @@ interface Taken {
   readonly operations: readonly StoreOperation[];
 }
 
-/** The chunks at the beginning that are of one part of the snapshot, as many as are written together. */
+/** The leading chunks that belong to the same part of the snapshot, up to one write batch. */
 function nextPiece(queue: readonly SnapshotChunk[]): readonly SnapshotChunk[] {
   const first = queue[0];
   const other = queue.findIndex(({ part }) => part !== first?.part);
   return queue.slice(0, Math.min(aheadChunks, other === -1 ? queue.length : other));
 }
 
-/**
- * What chunks of one part do to the staging store. Throws for one that does not belong there, with nothing
- * changed.
- */
+/** Converts chunks of one part into store operations. Throws, with nothing changed, for an invalid chunk. */
 function take(writer: SnapshotWriter | undefined, chunks: readonly SnapshotChunk[]): Taken {
   for (const { part, sequence, records, hash } of chunks) {
     const found = hashChunk(part, sequence, records);

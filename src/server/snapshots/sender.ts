@@ -1,6 +1,6 @@
-// The snapshots that this node, as the leader, sends to members whose entries are gone from its log: at most
-// two at once, one to each peer. Must never let the log go on without what a running or just finished
-// snapshot needs (`pinnedIndex`), nor hold it for one that is over.
+// Manages the snapshots that a leader sends to members whose next entries are no longer in its log: at most
+// two at once, and one per peer. `pinnedIndex` keeps the entries that a running or just finished snapshot
+// needs in the log, and releases them afterwards.
 
 import type { Clock, Millis, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
 import type { StoreView } from '../../kv/store.js';
@@ -12,51 +12,54 @@ export interface SnapshotSenderOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly report: Report<NodeEvent>;
-  /** Random, so that an answer meant for an earlier process is recognised. Grows by one per outgoing. */
+  /** Random, so that responses meant for an earlier process are ignored. Incremented for each snapshot. */
   readonly firstSendingId: number;
-  /** A view older than this many entries is followed by a newer one before its snapshot ends. */
+  /** If the view lags the store by more entries than this, the snapshot continues on a newer view. */
   readonly viewEntriesMax: number;
-  /** Bytes of keys and values of one chunk, or one larger record. Default 200 KiB; 1 or more. */
+  /** Bytes of keys and values per chunk. A single larger record is allowed. At least 1; default 200 KiB. */
   readonly chunkBytesMax?: number;
-  /** A view with all tables and at least what is durable now. May throw a KvorumError. */
+  /** Opens a view with all tables and at least what is durable now. May throw a `KvorumError`. */
   openView(): StoreView;
-  /** What the store holds durably; a view opened now shows this or more. */
+  /** The store's durable index. A view opened now is at this index or later. */
   durableAppliedIndex(): number;
-  /** Grows while anybody writes. */
+  /** Used to detect write load. */
   appliedIndex(): number;
-  /** What the leader knows of the peer's log; 0 when it does not lead. */
+  /** The peer's match index, or 0 if this node is not the leader. */
   matchIndexOf(peer: NodeId): number;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
-  /** The store gave back other bytes than were written to it: the node must stop. */
+  /** The local store is corrupt, and the node must stop. */
   damaged(error: Error): void;
-  /** A snapshot is over; it is durable at the peer or not. Never called while `start` runs. */
+  /**
+   * A transfer has ended. `installed` means that the snapshot is durable on the peer. Never called from
+   * within `start`.
+   */
   ended(peer: NodeId, installed: boolean): void;
 }
 
 const sendsMax = 2;
-/** A peer that refuses is not asked again at once: its disk may be full. */
+/** The retry delay after a peer rejects a snapshot, since its disk may be full. */
 const refusedPauseMs: Millis = 1_000;
-/** Nor is an own disk that could not be read: it gets this long, then twice as long, up to a bound. */
+/** The bounds of the exponential backoff after the local store could not be read. */
 const unreadablePauseMsMin: Millis = 1_000;
 const unreadablePauseMsMax: Millis = 60_000;
-/** How long the log waits for a peer that has received a snapshot to go on after it. */
+/** How long the log stays pinned after a transfer, so that the peer can resume replication. */
 const finishedPinMs: Millis = 60_000;
-/** How long history stays as it is for snapshots under way. */
+/** How long running snapshots may delay the removal of compacted history. */
 const heldHistoryMs: Millis = 600_000;
 
 export class SnapshotSender {
   private readonly options: SnapshotSenderOptions;
   private readonly running = new Map<NodeId, OutgoingSnapshot>();
-  /** Peers whose snapshot begins when another one ends, in order. At most one entry per member. */
+  /** Peers that wait for a free transfer slot, in order. */
   private readonly waiting = new Set<NodeId>();
-  /** Peers that refused, or for whom the own store could not be read, until they may be tried again. */
+  /** Peers in backoff after a rejection or a local read error. */
   private readonly paused = new Map<NodeId, TimerHandle>();
-  /** Peers that have the snapshot and not yet the entries after it. */
+  /** Peers that have received the snapshot but not yet the entries after it. */
   private readonly finished = new Map<NodeId, { readonly index: number; readonly untilMs: Millis }>();
-  /** The next pause after the own store could not be read. */
+  /** The next backoff after a local read error. */
   private unreadablePauseMs = unreadablePauseMsMin;
   private nextSendingId: number;
-  /** Since then there has been one under way all the time, if there is one now. */
+  /** Since when at least one snapshot has been running without a break. Valid only while one runs. */
   private busySinceMs: Millis = 0;
   private begunCount = 0;
   private installedCount = 0;
@@ -68,7 +71,7 @@ export class SnapshotSender {
     this.nextSendingId = options.firstSendingId;
   }
 
-  /** Snapshots begun, and how they ended, since the start. */
+  /** Counts of snapshots started, installed and failed since this sender was created. */
   get begun(): number {
     return this.begunCount;
   }
@@ -81,21 +84,21 @@ export class SnapshotSender {
     return this.failedCount;
   }
 
-  /** Keys and values sent since the start, bytes. */
+  /** Bytes of keys and values sent since this sender was created. */
   get bytesSent(): number {
     let bytes = this.endedBytes;
     for (const outgoing of this.running.values()) bytes += outgoing.bytesSent;
     return bytes;
   }
 
-  /** Keys and values read and not yet sent, bytes. */
+  /** Bytes of keys and values read but not sent yet. */
   get bytesHeld(): number {
     let bytes = 0;
     for (const outgoing of this.running.values()) bytes += outgoing.bytesHeld;
     return bytes;
   }
 
-  /** Entries after this index must stay in the log for these snapshots; `undefined`: for none. */
+  /** Entries after this index must stay in the log. `undefined` if no snapshot needs any. */
   get pinnedIndex(): number | undefined {
     let pinned: number | undefined;
     const pin = (index: number): void => {
@@ -111,38 +114,38 @@ export class SnapshotSender {
   }
 
   /**
-   * Nothing should be removed from history: a snapshot that goes on with a later view, or after an
-   * interruption, would have to begin anew.
+   * Whether history removal should wait. After a removal, a snapshot that moves to a later view or resumes
+   * after an interruption would have to start over.
    */
   get holdsHistory(): boolean {
     return this.running.size > 0 && this.options.clock.nowMs() - this.busySinceMs < heldHistoryMs;
   }
 
-  /** The peer needs a snapshot. `ended` follows; nothing happens if one to it is under way. */
+  /** Starts or queues a snapshot for the peer, unless it already has one. `ended` follows. */
   start(peer: NodeId): void {
     if (this.running.has(peer) || this.waiting.has(peer) || this.paused.has(peer)) return;
     this.waiting.add(peer);
     this.beginNext();
   }
 
-  /** An answer of a receiver. Throws `PROTOCOL` for one that no receiver gives; the snapshot is over then. */
+  /** Handles a receiver's response. An invalid one ends the snapshot and throws `PROTOCOL`. */
   receive(peer: NodeId, frame: SnapshotCursor | SnapshotResult): void {
     const outgoing = this.running.get(peer);
     if (outgoing?.sendingId === frame.sendingId) outgoing.receive(frame);
   }
 
-  /** The link to the peer is gone, and with it what was on its way. */
+  /** Ends the peer's snapshot, since frames in flight are lost with the link. */
   linkDown(peer: NodeId): void {
     if (this.forget(peer)) this.options.ended(peer, false);
   }
 
-  /** The peer has lost what it had, also the snapshots that it received. */
+  /** Called when the peer has lost its data, including the snapshots that it received. */
   peerReset(peer: NodeId): void {
     this.finished.delete(peer);
     this.linkDown(peer);
   }
 
-  /** This node does not lead any more. `ended` follows for each, after this call. */
+  /** Cancels all snapshots when leadership is lost. `ended` is called for each in a later tick. */
   cancelAll(): void {
     const peers = [...this.running.keys(), ...this.waiting, ...this.paused.keys()];
     this.close();
@@ -151,7 +154,7 @@ export class SnapshotSender {
     });
   }
 
-  /** Ends all snapshots without telling anyone. */
+  /** Cancels all snapshots without calling `ended`. */
   close(): void {
     for (const peer of [...this.running.keys(), ...this.waiting, ...this.paused.keys()]) this.drop(peer);
     this.finished.clear();
@@ -217,7 +220,7 @@ export class SnapshotSender {
     if (pauseMs === undefined) this.options.ended(peer, outcome.installed);
   }
 
-  /** How long the peer is not tried again. */
+  /** The backoff before the peer is tried again, if any. */
   private pauseAfter({ installed, refused, unreadable }: SendOutcome): Millis | undefined {
     if (installed) this.unreadablePauseMs = unreadablePauseMsMin;
     if (refused) return refusedPauseMs;
@@ -227,7 +230,7 @@ export class SnapshotSender {
     return pauseMs;
   }
 
-  /** Ends what there is for a peer from outside. Whether there was anything. */
+  /** Cancels the peer's running, queued or paused snapshot. Returns whether there was one. */
   private forget(peer: NodeId): boolean {
     if (!this.isUnderWay(peer)) return false;
     const outgoing = this.running.get(peer);

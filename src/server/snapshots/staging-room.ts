@@ -1,5 +1,5 @@
-// Whether the disk has room to receive a snapshot: what the log needs to go on must stay free. What arrives
-// between two looks is small against the mark.
+// Checks that the disk has space to receive a snapshot while keeping the log's reserve free. The data that
+// arrives between two checks is small compared with that reserve.
 
 import type { Millis, Report } from '../../base/env.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
@@ -11,7 +11,7 @@ export class StagingRoom {
   private readonly report: Report<NodeEvent>;
   private readonly disk: LowDisk;
 
-  /** `segmentBytes`: of the log. */
+  /** `segmentBytes` is the size of a log segment. */
   constructor(env: Pick<ServerEnv, 'clock' | 'disk' | 'report'>, segmentBytes: number) {
     this.report = env.report;
     this.disk = new LowDisk({
@@ -23,7 +23,7 @@ export class StagingRoom {
     this.disk.look();
   }
 
-  /** Whether more may be written; looks again. */
+  /** Rechecks the free space, and returns whether more may be written. */
   hasRoom(): boolean {
     this.disk.look();
     return !this.disk.isLow;

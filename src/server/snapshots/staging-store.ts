@@ -1,6 +1,5 @@
-// The store that a snapshot is received into: opened when first needed, prepared for each snapshot, closed
-// when it has failed. Must never have two things asked of it at once: what follows waits until `isBusy` is
-// over.
+// The store into which a snapshot is received. It is opened on first use, prepared for each snapshot, and
+// closed after a failure. Only one operation may run at a time: callers wait until `isBusy` is false.
 
 import { assert, defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
@@ -16,7 +15,7 @@ export class StagingStore {
   private readonly stores: Stores;
   private readonly software: Software;
   private readonly currentName: () => string;
-  /** Invariant: `name` is the store's, also when `currentName` gives another one meanwhile. */
+  /** `name` stays that of the open store, even if `currentName` changes meanwhile. */
   private opened: { readonly name: string; readonly store: OpenStore } | undefined;
   private preparedWriter: SnapshotWriter | undefined;
   private busy = false;
@@ -32,14 +31,14 @@ export class StagingStore {
     return this.busy;
   }
 
-  /** The writer of the last `prepare`; `undefined` before it and once the store is closed. */
+  /** The writer from the last `prepare`. `undefined` before that, and after the store is closed. */
   get writer(): SnapshotWriter | undefined {
     return this.preparedWriter;
   }
 
   /**
-   * Opens the store if it is not open, and makes it ready for a snapshot from whose history this was removed:
-   * an empty one, where what is there does not go with that. `CORRUPT`, or the store's errors.
+   * Opens the store if needed, and prepares it for a snapshot with the given history removal state. Existing
+   * contents that do not match that state are discarded. Fails with `CORRUPT` or a store error.
    */
   prepare(removal: RemovalRecord, done: Done): void {
     this.preparedWriter = undefined;
@@ -62,7 +61,7 @@ export class StagingStore {
     store.writeBatch(operations, this.begin(done), true);
   }
 
-  /** Closes the store if it is open; it stays on disk. Gives its name. */
+  /** Closes the store if it is open, keeps it on disk, and passes its name to `done`. */
   close(done: (error: Error | undefined, name: string) => void): void {
     const { opened } = this;
     const name = opened?.name ?? this.currentName();
@@ -78,7 +77,7 @@ export class StagingStore {
     this.close((_error, name) => this.stores.remove(name, this.begin(done)));
   }
 
-  /** Removes the store if there is one on disk. It is not in use. `removed`: there was one. */
+  /** Removes an unused staging store from disk. `removed` is true if there was one. */
   removeLeftOver(done: (error: Error | undefined, removed: boolean) => void): void {
     const finish = this.begin(() => undefined);
     this.stores.list((error, names) => {

@@ -1,5 +1,5 @@
-// Who watches what: watchers of the same keys in the same way are one audience, and changes are gathered for
-// audiences. Must never hold more of ranges than its bound, whoever names them.
+// Groups watchers that have the same ranges and options, so that changes are matched once per group. The
+// memory used by their ranges is bounded.
 
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord } from '../../kv/commands.js';
@@ -10,11 +10,11 @@ import { Bundle, type Telling } from './bundle.js';
 import { normalized, RangeIndex } from './range-index.js';
 import type { Audience, Watcher } from './watcher.js';
 
-/** Of the names of all audiences, which hold their ranges. */
+/** The total size of all group names, which contain their ranges. */
 const nameBytesMax = 64 * 1_048_576;
-/** So few audiences are looked through one by one; for more the index is asked. */
+/** Up to this many groups are matched by linear search. More use the range index. */
 const fewAudiences = 8;
-/** Audiences that are told the same few changes share the payloads. */
+/** Groups that receive the same changes share their payloads, if there are at most this many changes. */
 const sharedChangesMax = 16;
 
 export class Audiences {
@@ -22,12 +22,15 @@ export class Audiences {
   private readonly byName = new Map<string, Audience>();
   private nameBytes = 0;
 
-  /** `seed`: as of the index. */
+  /** `seed` seeds the range index. */
   constructor(seed: number) {
     this.index = new RangeIndex(seed);
   }
 
-  /** Throws INVALID_ARGUMENT when no key can be in the ranges, OVERLOADED when there are too many of them. */
+  /**
+   * Finds or creates the request's group. Throws `INVALID_ARGUMENT` if all ranges are empty, and `OVERLOADED`
+   * if the memory limit for ranges is reached.
+   */
   of(request: WatchRequest): Audience {
     const { only, keysOnly, previous } = request;
     const ranges = normalized(request.ranges);
@@ -46,7 +49,7 @@ export class Audiences {
     return audience;
   }
 
-  /** Without its last watcher there is no audience. */
+  /** Removes the watcher, and its group if that becomes empty. */
   remove(watcher: Watcher): void {
     const { audience } = watcher;
     audience.watchers.delete(watcher);
@@ -56,7 +59,10 @@ export class Audiences {
     for (const range of audience.ranges) this.index.remove(range, audience);
   }
 
-  /** What there is for each audience, or for each of the wanted ones, in their order. */
+  /**
+   * Yields each group that has matching changes, with those changes. If `wanted` is given, yields only those
+   * groups, in that order.
+   */
   *gather(
     { versions, through }: Revisions,
     wanted: ReadonlySet<Audience> | undefined,
@@ -107,7 +113,7 @@ function isOfKind({ only }: Audience, { deleted }: Version): boolean {
   return only === 'all' || deleted === (only === 'deletes');
 }
 
-/** Of what an audience is told: the changes by their places, and how they are told. */
+/** A key for sharing payloads: the delivery options and the history positions of the changes. */
 function nameOf(versions: readonly Version[], { keysOnly, previous }: Telling): string {
   const places = versions.map(({ modRevision, sub }) => `${modRevision}.${sub}`);
   return `${keysOnly} ${previous} ${places.join()}`;

@@ -1,17 +1,17 @@
-// Changes on their way to those who watch the same keys: made into payloads once, whoever needs them, in the
-// parts in which they are given. Must never end a part without saying whether its revision goes on.
+// A batch of changes for one watcher group. It is encoded lazily into size-limited payloads, once for all
+// watchers. Every payload states whether its last revision continues in the next one.
 
 import type { KeyRecord, Revision } from '../../kv/commands.js';
 import { subMax, type HistoryPlace, type Version } from '../../kv/records/schema.js';
 import { encodeWatchFrames, type WatchedChange, type WatchFrame } from '../../wire/clients/watches.js';
 
-/** What is told of each change. */
+/** Which fields of each change are delivered. */
 export interface Telling {
   readonly keysOnly: boolean;
   readonly previous: boolean;
 }
 
-/** Bytes for any number of readers; in memory they are once. */
+/** Encoded frames, shared by reference count among any number of watchers. */
 export interface Payload {
   readonly bytes: Uint8Array;
   holders: number;
@@ -21,17 +21,17 @@ export function payloadOf(frames: readonly WatchFrame[]): Payload {
   return { bytes: encodeWatchFrames(frames), holders: 0 };
 }
 
-/** One payload, and through where everything is told with it. */
+/** One payload, and the history position that a watcher has reached after receiving it. */
 export interface Part {
   readonly payload: Payload;
   readonly place: HistoryPlace;
-  /** Where in the bundle the next one begins. */
+  /** The index in the batch at which the next part starts. */
   readonly next: number;
 }
 
-/** Of keys and values in one payload; one larger change is allowed. */
+/** Bytes of keys and values per payload. A single larger change is allowed. */
 const partBytesMax = 65_536;
-/** What a change takes beside its keys and values, at least. */
+/** The minimum overhead of a change, apart from its keys and values. */
 const changeBytes = 16;
 const noValue = new Uint8Array(0);
 
@@ -42,7 +42,10 @@ export class Bundle {
   private readonly previousOf: (version: Version) => KeyRecord | undefined;
   private readonly parts = new Map<number, Part>();
 
-  /** `versions`: whole revisions, of the first of which a part may have been told; all through `through`. */
+  /**
+   * `versions` holds all matching changes up to `through`, in whole revisions. Only the first revision may
+   * have been partly delivered.
+   */
   constructor(
     versions: readonly Version[],
     through: Revision,
@@ -59,19 +62,19 @@ export class Bundle {
     return this.versions.length;
   }
 
-  /** Of the first change behind a place. */
+  /** The index of the first change after the given position. */
   indexBehind({ revision, sub }: HistoryPlace): number {
     const { versions } = this;
     const isBehind = (version: Version): boolean =>
       version.modRevision > revision || (version.modRevision === revision && version.sub > sub);
-    // Nearly always all of it.
+    // The common case: the whole batch is new.
     const first = versions[0];
     if (first === undefined || isBehind(first)) return 0;
     const at = versions.findIndex(isBehind);
     return at < 0 ? versions.length : at;
   }
 
-  /** `from` is below the length. */
+  /** `from` must be less than `length`. */
   partFrom(from: number): Part {
     let part = this.parts.get(from);
     if (part === undefined) {
@@ -115,7 +118,7 @@ export class Bundle {
     return previous ? ownBytes + key.length + previousValueBytes : ownBytes;
   }
 
-  /** Field by field: this is made for every change. */
+  /** Copies field by field for speed, since this runs for every change. */
   private changeOf(change: Version): WatchedChange {
     const { keysOnly, previous: wantsPrevious } = this.telling;
     const { key, createRevision, version, leaseId, sub } = change;

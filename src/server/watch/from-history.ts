@@ -1,7 +1,9 @@
-// Watchers that are not live: those behind are told from history, piece by piece, until they have been told
-// everything that the live ones have; those for whom history is gone are told what there is instead. They
-// take turns, and a piece that is read for one is told to all who stand within it: after a failover a
-// thousand watchers cost little more than one. Must never go on with what compaction has overtaken.
+// Catches up unsynced watchers: sends them history, a page at a time, until they reach the synced (live)
+// watchers. If a watcher's revision was compacted, it gets the current state instead (resync), and never
+// continues past the gap.
+//
+// Watchers are served round-robin. A page read for one is delivered to all whose position lies within it, so
+// after a failover a thousand watchers cost little more than one.
 
 import { assertNever } from '../../base/assert.js';
 import type { Report } from '../../base/env.js';
@@ -16,35 +18,37 @@ import type { Behind, Entries, Watcher } from './watcher.js';
 
 export interface FromHistoryOptions {
   readonly stateMachine: Pick<StateMachine, 'revision' | 'readRevisions' | 'range'>;
-  /** Through where the live ones have been told everything. */
+  /** The revision through which synced watchers have received everything. */
   liveThrough(): Revision;
   /**
-   * Tells revisions to those who listen, as far as they have room, each from its place on; the first of them
-   * in any case. Returns those for whom there was no time.
+   * Delivers revisions to the listeners, each from its own position and as far as its buffer allows. The
+   * first listener is always served. Returns those skipped for lack of time.
    */
   tell(found: Revisions, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
-  /** The watcher has been told everything through `liveThrough`. */
+  /** Called when the watcher has received everything through `liveThrough`. */
   caughtUp(watcher: Watcher): void;
   readonly report: Report<NodeEvent>;
-  /** The store cannot be read. */
+  /** Called when the store cannot be read. */
   damaged(error: Error): void;
 }
 
-/** Reads of history or entries at once. */
+/** Concurrent store reads. */
 const runningMax = 4;
-/** Places of the line that are kept behind: to take the first away from a long one costs all of it. */
+/**
+ * Consumed queue slots to keep before trimming the array, since removing its first element takes linear time.
+ */
 const goneMax = 4_096;
-/** Of entries in one payload; one larger entry is allowed. */
+/** Bytes of entries per payload. A single larger entry is allowed. */
 const pageBytesMax = 65_536;
 const pageRecordsMax = 1_000;
 
 export class FromHistory {
   private readonly options: FromHistoryOptions;
-  /** Behind, or told entries. */
+  /** Watchers that are catching up or resyncing. */
   private readonly watchers = new Set<Watcher>();
-  /** Behind, at a place that this node has not reached. */
+  /** Watchers whose position is ahead of this node. */
   private readonly ahead = new Set<Watcher>();
-  /** Those who can be told more, in the order of their turns; those before `lineAt` have had theirs. */
+  /** Watchers that can receive more, in round-robin order. Those before `lineAt` have been served. */
   private line: Watcher[] = [];
   private lineAt = 0;
   private running = 0;
@@ -54,18 +58,18 @@ export class FromHistory {
     this.options = options;
   }
 
-  /** Tells the watcher from a progress on, which is not the one of the live. */
+  /** Starts catching up the watcher from `progress`. */
   begin(watcher: Watcher, progress: Behind | Entries): void {
     watcher.progress = progress;
     this.watchers.add(watcher);
     this.look(watcher);
   }
 
-  /** What there is at a revision, and then what follows. */
+  /** Sends the state at `revision`, followed by the changes after it. */
   beginEntries(watcher: Watcher, revision: Revision, reason: Entries['reason']): void {
     watcher.put(payloadOf([{ kind: 'resync', revision, reason }]));
     if (revision === 0) {
-      // A read at revision 0 means the newest state, so an empty store is answered here.
+      // A read at revision 0 would mean the latest revision, so handle the empty store here.
       watcher.put(payloadOf([{ kind: 'entries', records: [], more: false }]));
       this.begin(watcher, { kind: 'behind', place: { revision, sub: subMax } });
       return;
@@ -74,7 +78,7 @@ export class FromHistory {
     this.begin(watcher, { kind: 'entries', revision, reason, rangeAt: 0, start });
   }
 
-  /** Whoever was blocked is so no more. */
+  /** Resumes a blocked watcher. */
   goOn(watcher: Watcher): void {
     watcher.isBlocked = false;
     if (this.watchers.has(watcher)) this.look(watcher);
@@ -85,7 +89,7 @@ export class FromHistory {
     this.ahead.delete(watcher);
   }
 
-  /** `liveThrough` has moved. */
+  /** Called when `liveThrough` has advanced. */
   moved(): void {
     if (this.ahead.size === 0) return;
     const waiting = [...this.ahead];
@@ -97,7 +101,7 @@ export class FromHistory {
     this.isHalted = true;
   }
 
-  /** Finds out what is to be done with a watcher that has moved. */
+  /** Decides the next step for a watcher whose position has changed: wait, become synced, or queue a read. */
   private look(watcher: Watcher): void {
     const { progress } = watcher;
     if (progress.kind === 'behind') {
@@ -113,7 +117,7 @@ export class FromHistory {
         return;
       }
     }
-    // What is read for it without room would be read again.
+    // Do not read for a watcher whose buffer is full: the data would have to be read again.
     if (!watcher.hasRoom) watcher.isBlocked = true;
     if (watcher.isBlocked || watcher.isQueued) return;
     watcher.isQueued = true;
@@ -153,7 +157,7 @@ export class FromHistory {
     return watcher;
   }
 
-  /** One piece of what is behind the place, for all who stand within it. */
+  /** Reads one page of history after `place`, for all watchers whose position lies within it. */
   private readHistory(watcher: Watcher, place: HistoryPlace): void {
     this.running++;
     this.options.stateMachine.readRevisions(place, this.options.liveThrough(), (error, found) => {
@@ -166,19 +170,19 @@ export class FromHistory {
   }
 
   private tellWithin(from: HistoryPlace, found: Revisions, reader: Watcher): void {
-    // Whom it was read for comes first.
+    // The watcher that triggered the read is served first.
     const listeners = new Set<Watcher>(this.watchers.has(reader) && isAt(reader, from) ? [reader] : []);
     for (const watcher of this.watchers) {
       if (watcher.isBlocked || watcher.progress.kind !== 'behind') continue;
       const { revision, sub } = watcher.progress.place;
-      // A part of a revision is read for the one who needs it.
+      // A read that starts within a revision serves only the watcher that triggered it.
       const isWithin = sub === subMax && revision >= from.revision && revision < found.through;
       if (isWithin && from.sub === subMax) listeners.add(watcher);
     }
     const left = this.options.tell(found, listeners);
     let caughtUp = 0;
     for (const watcher of listeners) {
-      // Whoever had no room stands where it was told through.
+      // A blocked or skipped watcher stays at the position it has reached.
       if (!watcher.isBlocked && !left.has(watcher)) {
         watcher.progress = { kind: 'behind', place: { revision: found.through, sub: subMax } };
       }
@@ -197,7 +201,7 @@ export class FromHistory {
     this.options.stateMachine.range({ ...query, ...limits }, (error, page) => {
       this.running--;
       if (this.isHalted) return;
-      // Meanwhile it may have been closed, or taken back.
+      // The watcher may have been closed or rewound during the read.
       if (this.watchers.has(watcher) && watcher.progress === progress) {
         if (error === undefined) this.tellEntries(watcher, progress, page);
         else this.failed(watcher, error);
@@ -219,10 +223,10 @@ export class FromHistory {
     this.look(watcher);
   }
 
-  /** What was to be told is gone, or cannot be read. */
+  /** Handles a read that failed because the revision was compacted or the store is unreadable. */
   private failed(watcher: Watcher, error: Error): void {
     const { progress } = watcher;
-    // The newest one, not `liveThrough`: compaction may have passed that too.
+    // Use the latest revision, because compaction may have passed `liveThrough` too.
     const { revision } = this.options.stateMachine;
     if (!KvorumError.is(error, 'COMPACTED')) this.options.damaged(error);
     else if (progress.kind === 'entries') this.beginEntries(watcher, revision, progress.reason);

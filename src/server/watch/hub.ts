@@ -1,7 +1,9 @@
-// The watches of a replica. What is applied is told to all who are live at once, as payloads that those who
-// watch the same keys share. Whoever has no room falls behind, and is told from history where it stopped;
-// nobody is dropped, and nobody is waited for. Must never tell a watcher a change twice, out of order or not
-// at all: each knows its place in history, and joins the live ones at no other.
+// The watches of a replica. Applied changes are delivered immediately to all synced (live) watchers, as
+// payloads shared within each watcher group. A watcher whose buffer is full becomes unsynced and later
+// catches up from history, so a slow watcher is never dropped and never blocks others.
+//
+// Each change is delivered exactly once and in order: every watcher tracks its history position, and becomes
+// synced only at exactly the position of the synced watchers.
 
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -24,29 +26,37 @@ export interface WatchHubOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly sliceMs: Millis;
-  /** Without a confirmation for twice as long, the node does not know what is newest. */
+  /**
+   * The interval between read barriers. After twice this long without a confirmed one, watches are reported
+   * as stalled.
+   */
   readonly confirmMs: Millis;
   /**
-   * What may wait for all watchers together, bytes; beyond it, what those hold who have not read for longest
-   * is told them again from history.
+   * Bytes buffered for all watchers together. Above it, the buffers of those that have not read for longest
+   * are dropped and later refilled from history.
    */
   readonly waitingBytesMax: number;
-  /** Random: nobody can arrange ranges that are slow to search. */
+  /** Random, so that clients cannot choose ranges that make the index slow. */
   readonly seed: number;
-  /** Calls back when the state machine is as new as the cluster is now, unless what it returns is called. */
+  /**
+   * Calls `reached` once the state includes everything committed before the call. Returns a function that
+   * cancels.
+   */
   awaitReadPoint(reached: () => void): () => void;
   readonly report: Report<NodeEvent>;
-  /** The store cannot be read. */
+  /** Called when the store cannot be read. */
   damaged(error: Error): void;
 }
 
 const haltWords = 'the node is stopping, or replaces its data; ask another';
-/** What is told before others have their turn, slices and bytes; the rest is told from history. */
+/**
+ * The budget of one delivery pass, in time slices and bytes. The remaining watchers catch up from history.
+ */
 const tellSlices = 5;
 const tellBytesMax = 16 * 1_048_576;
-/** Each watcher hears something this often, if only that nothing has changed. */
+/** Each idle watcher gets a progress notification at this interval. */
 const markMs = 2_000;
-/** Marks are made in so many portions. */
+/** Progress notifications are spread over this many batches per interval. */
 const portions = 20;
 
 export class WatchHub implements StreamTopic, WatcherOwner {
@@ -54,7 +64,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly audiences: Audiences;
   private readonly watchers: Watcher[] = [];
   private readonly fromHistory: FromHistory;
-  /** Everything through here was told to all who are live. */
+  /** All synced watchers have received everything through this revision. */
   private liveThrough: Revision;
   private liveCount = 0;
   private waitingBytes = 0;
@@ -64,7 +74,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private markTimer: TimerHandle | undefined;
   private lastMark:
     { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
-  /** When the newest confirmation was asked for. */
+  /** When the newest confirmed read barrier was requested. */
   private confirmedFromMs: Millis;
   private isConfirming = false;
   private isHalted = false;
@@ -84,7 +94,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     });
   }
 
-  /** Watches that are open. */
+  /** The numbers of synced and unsynced watchers. */
   get figures(): Readonly<Record<'live' | 'behind', number>> {
     return { live: this.liveCount, behind: this.watchers.length - this.liveCount };
   }
@@ -103,14 +113,14 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     return watcher;
   }
 
-  /** The state machine has applied more. */
+  /** Called when the state machine has applied more entries. */
   applied(): void {
     if (this.isHalted || this.isTellScheduled) return;
     if (this.watchers.length > 0) this.tellNewest();
     else this.liveThrough = this.options.stateMachine.revision;
   }
 
-  /** The replica ends: whoever watches goes on elsewhere. */
+  /** Ends all watches when the replica stops. Clients resume them on another node. */
   halt(): void {
     this.isHalted = true;
     this.fromHistory.halt();
@@ -135,16 +145,16 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     });
   }
 
-  // ---- what is new
+  // ---- delivery of new changes
 
-  /** Tells what was applied since the last time, as much as a slice allows; the rest after others' turns. */
+  /** Delivers newly applied revisions for one time slice, and defers the rest to a later tick. */
   private tellNewest(): void {
     const { stateMachine, clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
     while (this.liveThrough < stateMachine.revision) {
       const before = behind(this.liveThrough);
       const found = this.liveCount === 0 ? undefined : stateMachine.recentRevisions(this.liveThrough);
-      // Moved before telling: whoever has no room now must count as behind.
+      // Advance before delivering, so that a watcher whose buffer fills up counts as unsynced.
       this.liveThrough = found?.through ?? stateMachine.revision;
       if (found === undefined) {
         this.loseTouch(before);
@@ -165,13 +175,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     });
   }
 
-  /** Memory does not reach back to what the live ones were told last. */
+  /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
   private loseTouch(last: Behind): void {
     if (this.liveCount === 0) return;
     for (const watcher of this.watchers) if (watcher.progress.kind === 'live') this.leave(watcher, last);
   }
 
-  /** Who is live stood at `before`; those for whom there is no time are told from history. */
+  /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
   private tellLive(found: Revisions, before: Behind): void {
     const isSpent = this.allowance();
     for (const [audience, bundle] of this.gather(found, undefined)) {
@@ -210,7 +220,9 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     return this.audiences.gather(found, wanted, (version) => this.options.stateMachine.previousOf(version));
   }
 
-  /** Whether it is time to let others have their turn; never for the first who are told. */
+  /**
+   * Returns a function that reports whether the delivery budget is spent. It never is for the first watcher.
+   */
   private allowance(): () => boolean {
     const { clock, sliceMs } = this.options;
     const endMs = clock.nowMs() + tellSlices * sliceMs;
@@ -218,14 +230,14 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     let told = 0;
     let isSpent = false;
     return () => {
-      // The clock costs as much as telling one.
+      // Reading the clock costs as much as serving one watcher.
       if (!isSpent && ++told % 16 === 0) isSpent = clock.nowMs() >= endMs;
       isSpent ||= this.waitingBytes > bytesMax;
       return isSpent;
     };
   }
 
-  /** As much of the bundle as there is room for. */
+  /** Buffers as much of the batch as the watcher has space for. */
   private give(watcher: Watcher, bundle: Bundle, liveFrom: Behind | undefined): void {
     let progress = liveFrom ?? watcher.progress;
     if (progress.kind !== 'behind') return;
@@ -241,7 +253,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     else if (watcher.isBlocked) this.leave(watcher, progress);
   }
 
-  // ---- what waits to be read
+  // ---- buffered payloads
 
   holds(bytes: number): void {
     this.waitingBytes += bytes;
@@ -266,12 +278,12 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.audiences.remove(watcher);
   }
 
-  /** Takes back what waits for those who have not read for longest: it is told them again from history. */
+  /** Drops the buffers of the watchers that have not read for longest. They catch up from history later. */
   private reclaim(): void {
     const { waitingBytesMax } = this.options;
     if (this.waitingBytes <= waitingBytesMax) return;
     const holders = this.watchers.filter(({ isIdle }) => !isIdle).sort((a, b) => a.readAt - b.readAt);
-    // Who has just read keeps what it has: somebody gets on, however little room there is.
+    // The most recent reader keeps its buffer, so one watcher makes progress however low the limit is.
     for (const watcher of holders.slice(0, -1)) {
       if (this.waitingBytes <= waitingBytesMax / 2) return;
       const isLive = watcher.progress.kind === 'live';
@@ -282,9 +294,9 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     }
   }
 
-  // ---- live, or not
+  // ---- synced and unsynced watchers
 
-  /** The watcher has been told everything through `liveThrough`. */
+  /** Marks a watcher as synced. It must have received everything through `liveThrough`. */
   private join(watcher: Watcher): void {
     watcher.progress = live;
     this.liveCount++;
@@ -297,7 +309,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.fromHistory.begin(watcher, progress);
   }
 
-  // ---- marks
+  // ---- progress notifications
 
   private armMarks(): void {
     if (this.markTimer !== undefined || this.isHalted || this.watchers.length === 0) return;
@@ -309,7 +321,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       for (let marked = 0; marked < count; marked++) {
         if (this.nextMarked >= this.watchers.length) this.nextMarked = 0;
         const watcher = this.watchers[this.nextMarked++];
-        // What waits for it says as much.
+        // Buffered payloads already show progress.
         if (watcher?.isIdle === true) this.mark(watcher);
       }
       this.armMarks();
@@ -320,7 +332,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     const isLive = watcher.progress.kind === 'live';
     const revision = isLive ? this.liveThrough : toldThrough(watcher.progress);
     const state = this.isStalled ? 'stalled' : isLive ? 'live' : 'catchingUp';
-    // Many get the same one after the other.
+    // Consecutive watchers usually get the same payload, so it is cached.
     if (this.lastMark?.revision !== revision || this.lastMark.state !== state) {
       this.lastMark = { revision, state, payload: payloadOf([{ kind: 'mark', revision, state }]) };
     }
@@ -332,7 +344,10 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     return clock.nowMs() - this.confirmedFromMs > 2 * confirmMs;
   }
 
-  /** Nobody has watched, so nobody has asked; unless the last one is still without an answer. */
+  /**
+   * No barriers run without watchers, so the first watcher must not see a stall, unless a barrier is still
+   * pending.
+   */
   private beginConfirming(): void {
     const { clock, confirmMs } = this.options;
     if (this.isConfirming) return;
@@ -340,7 +355,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.confirm();
   }
 
-  /** Finds out from time to time whether this node still hears what is newest. */
+  /** Runs a read barrier when one is due, to check that this node is still up to date. */
   private confirm(): void {
     const { clock, confirmMs } = this.options;
     const askedMs = clock.nowMs();
@@ -357,7 +372,7 @@ function behind(revision: Revision): Behind {
   return { kind: 'behind', place: { revision, sub: subMax } };
 }
 
-/** 0 while entries are sent: a set that is not whole does not count. */
+/** The last revision delivered completely. 0 during a resync, because a partial state does not count. */
 function toldThrough(progress: Progress): Revision {
   if (progress.kind !== 'behind') return 0;
   const { revision, sub } = progress.place;

@@ -1,19 +1,19 @@
-// Ranges of keys, and who is interested in them: finds all ranges that hold a key without looking at the
-// others. A treap, ordered by where ranges begin, in which each node also knows how far the ranges below it
-// reach. Must never depend on the order in which ranges come: priorities are drawn.
+// An interval tree that finds all key ranges containing a given key. It is a treap ordered by range start, in
+// which each node also stores the largest end in its subtree. Priorities are random, so its balance does not
+// depend on insertion order.
 
 import type { ByteString } from '../../base/bytes.js';
 import { Prng } from '../../base/prng.js';
 import type { KeySpan } from '../../kv/commands.js';
 
-/** One range with all who are interested in exactly that. */
+/** One range, and the values registered for exactly that range. */
 interface Node<T> {
   readonly start: ByteString;
-  /** Exclusive; `undefined`: to the last key. */
+  /** Exclusive. `undefined` means unbounded. */
   readonly end: ByteString | undefined;
   readonly priority: number;
   readonly values: Set<T>;
-  /** The farthest end of this range and all below it. */
+  /** The largest end in this subtree. */
   reach: ByteString | undefined;
   left: Node<T> | undefined;
   right: Node<T> | undefined;
@@ -24,12 +24,12 @@ export class RangeIndex<T> {
   private root: Node<T> | undefined;
   private rangeCount = 0;
 
-  /** `seed`: not to be known to whoever chooses the ranges. */
+  /** `seed` must be unknown to the clients that choose the ranges. */
   constructor(seed: number) {
     this.random = new Prng(seed);
   }
 
-  /** Different ranges. */
+  /** The number of distinct ranges. */
   get size(): number {
     return this.rangeCount;
   }
@@ -38,12 +38,12 @@ export class RangeIndex<T> {
     this.root = this.insert(this.root, span, value);
   }
 
-  /** Without effect when it is not there. */
+  /** Does nothing if the value is not registered for this range. */
   remove(span: KeySpan, value: T): void {
     this.root = this.without(this.root, span, value);
   }
 
-  /** Calls `visit` for each value of each range that holds the key. */
+  /** Calls `visit` for each value of each range that contains the key. */
   visitAt(key: ByteString, visit: (value: T) => void): void {
     visitBelow(this.root, key, visit);
   }
@@ -96,7 +96,7 @@ function visitBelow<T>(node: Node<T> | undefined, key: ByteString, visit: (value
   visitBelow(node.right, key, visit);
 }
 
-/** One tree of two, of which the first is before the second. */
+/** Merges two trees. All ranges of `left` must sort before those of `right`. */
 function joined<T>(left: Node<T> | undefined, right: Node<T> | undefined): Node<T> | undefined {
   if (left === undefined) return right;
   if (right === undefined) return left;
@@ -120,7 +120,7 @@ function turnedLeft<T>(node: Node<T>, right: Node<T>): Node<T> {
   return measured(right);
 }
 
-/** The node, whose reach follows from what is below it now. */
+/** Recomputes the node's `reach` from its children, and returns the node. */
 function measured<T>(node: Node<T>): Node<T> {
   let reach = node.end;
   for (const child of [node.left, node.right]) {
@@ -138,7 +138,7 @@ function compareSpans(a: KeySpan, b: KeySpan): number {
   return b.end === undefined || a.end < b.end ? -1 : 1;
 }
 
-/** The same keys in as few ranges as possible, ascending; none of them is in two. */
+/** Merges ranges into the fewest disjoint, ascending ranges that cover the same keys. */
 export function normalized(spans: readonly KeySpan[]): KeySpan[] {
   const found: { start: ByteString; end: ByteString | undefined }[] = [];
   for (const { start, end } of [...spans].sort(compareSpans)) {

@@ -1,6 +1,6 @@
-// One watch of one client: where it stands in history, and what waits for it to be read. Its stream takes
-// payloads from here; the hub puts them in, and may take back what is not read. Must never forget where it
-// stood before what it holds.
+// One client's watch: its history position and its buffer of unread payloads. The hub adds payloads, the
+// stream pulls them, and the hub may drop unread ones. The buffer records the position before each payload,
+// so that the watcher can be rewound.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { KeySpan, Revision } from '../../kv/commands.js';
@@ -8,15 +8,18 @@ import type { HistoryPlace, Version } from '../../kv/records/schema.js';
 import type { StreamOut, StreamSource } from '../front/streams.js';
 import type { Payload, Telling } from './bundle.js';
 
-/** What a watcher has to be told next. */
+/** A watcher's delivery state. */
 export type Progress =
-  /** Where it begins is not known yet. */
+  /** The start revision is not known yet. */
   | { readonly kind: 'starting' }
-  /** It was told everything that the hub has told; and is told what is applied. */
+  /** Synced: it has received everything that the hub has delivered, and gets changes as they are applied. */
   | { readonly kind: 'live' }
-  /** It was told everything through the place, which may lie ahead of this node. */
+  /** Unsynced: it has received everything through `place`, which may be ahead of this node. */
   | { readonly kind: 'behind'; readonly place: HistoryPlace }
-  /** What there is: the entries of its ranges at a revision, from a key of one of them on. */
+  /**
+   * Resyncing: it is receiving the entries of its ranges at `revision`, next from key `start` of range
+   * `rangeAt`.
+   */
   | {
       readonly kind: 'entries';
       readonly revision: Revision;
@@ -31,50 +34,50 @@ export type Entries = Extract<Progress, { kind: 'entries' }>;
 export const starting: Progress = { kind: 'starting' };
 export const live: Progress = { kind: 'live' };
 
-/** All who watch the same keys in the same way. */
+/** The watchers that have the same ranges and options. */
 export interface Audience extends Telling {
   readonly name: string;
-  /** Ascending, and no key in two of them. */
+  /** Ascending and disjoint. */
   readonly ranges: readonly KeySpan[];
   readonly only: 'all' | 'puts' | 'deletes';
   readonly watchers: Set<Watcher>;
-  /** Of what is being told, what is for it. */
+  /** The changes that match this group in the current delivery pass. */
   gathered: Version[];
 }
 
 interface Waiting {
   readonly payload: Payload;
-  /** Where the watcher stood; `undefined`: it is not taken back. */
+  /** The watcher's position before this payload. `undefined` if no rewind can start here. */
   readonly before: Behind | Entries | undefined;
 }
 
-/** Whom a watcher tells what becomes of it. */
+/** Receives a watcher's notifications. */
 export interface WatcherOwner {
-  /** What waits for it takes so many bytes more; or less. */
+  /** Buffered bytes changed by this amount, which may be negative. */
   holds(bytes: number): void;
-  /** Its reader wants more. */
+  /** The watcher's stream has asked for a payload. */
   reads(watcher: Watcher): void;
   closed(watcher: Watcher): void;
 }
 
-/** What may wait for one watcher; one payload more is allowed. As much as is read of history at once. */
+/** The buffer limit per watcher, equal to one page of history. One more payload may exceed it. */
 const waitingBytesMax = 262_144;
 
 export class Watcher implements StreamSource {
   readonly audience: Audience;
-  /** Where history is gone it is told what there is. */
+  /** Whether to send the current state (resync) if its revision was compacted. */
   readonly resyncs: boolean;
   readonly out: StreamOut;
   progress: Progress = starting;
-  /** It had no room: it goes on when its reader wants more. */
+  /** Its buffer was full. It resumes when its stream reads. */
   isBlocked = false;
-  /** It has its place in the line of those who are told from history. */
+  /** It is in the catch-up queue. */
   isQueued = false;
-  /** Its place in the hub's list; -1 once it is closed. */
+  /** Its index in the hub's list, or -1 once closed. */
   listedAt = -1;
-  /** Ends the wait of one that has not begun. */
+  /** Cancels the read barrier of a watch that has not started. */
   cancelStart: () => void = () => undefined;
-  /** Of the reads of all watchers, the last one of this. */
+  /** The hub's read counter at this watcher's last read. */
   readAt = 0;
   private waitingBytes = 0;
   private readonly owner: WatcherOwner;
@@ -91,7 +94,7 @@ export class Watcher implements StreamSource {
     return this.waitingBytes < waitingBytesMax;
   }
 
-  /** Nothing waits for its reader. */
+  /** Whether its buffer is empty. */
   get isIdle(): boolean {
     return this.waiting.length === 0;
   }
@@ -107,7 +110,10 @@ export class Watcher implements StreamSource {
     this.out.wake();
   }
 
-  /** Drops what can be told again, and blocks it. Returns where it stood before the first of that. */
+  /**
+   * Drops the payloads that can be delivered again, and blocks the watcher. Returns the position before the
+   * first of them.
+   */
   takeBack(): Behind | Entries | undefined {
     const first = this.waiting.findIndex(({ before }) => before !== undefined);
     const before = this.waiting[first]?.before;
