@@ -98,6 +98,7 @@ import { OpenLiveView } from './watch/live-view.js';
 import type { ChangesPage, LiveView, Watch } from './watch/types.js';
 import { OpenWatch } from './watch/watch.js';
 
+/** The class of the client that `connect` returns. Prefer the `Kvorum` interface in your own signatures. */
 export class KvorumClient implements Kvorum {
   readonly members: MembersOfCluster;
   readonly #engine: ClientEngine;

@@ -11,7 +11,9 @@ const beyondAscii = /[\x80-\xff]/;
 /** The maximum number of characters of a value that `console.log` prints. */
 const shownCharactersMax = 200;
 
+/** One version of a key: its value and metadata, as reads and watches return it. */
 export class Entry {
+  /** The value's bytes. Empty if it was read with `keysOnly`. */
   readonly value: Uint8Array;
   /** The revision of the put that created the key. */
   readonly createRevision: Revision;

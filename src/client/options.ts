@@ -15,6 +15,7 @@ import type { Entry } from './entry.js';
  */
 export type BytesLike = string | ArrayBufferView;
 
+/** The cancellation and timeout options that most calls accept. */
 export interface CallOptions {
   /** Cancels the call with ABORTED. If a write was already sent, the error's `outcome` is `unknown`. */
   readonly signal?: AbortSignal | undefined;
@@ -53,6 +54,7 @@ export interface TlsOptions {
   readonly servername?: string | undefined;
 }
 
+/** Options of `connect`. */
 export interface ConnectOptions {
   /**
    * The addresses of 1 to 32 nodes, as `host:port`, `wss://host:port` or `ws://host:port`. The client
@@ -101,6 +103,7 @@ export interface ConnectOptions {
 export type ConsistencyLevel =
   'linearizable' | 'leaderLease' | 'serializable' | { readonly maxStalenessMs: number };
 
+/** Options of reads, such as `get`, `range` and `count`. */
 export interface ReadOptions extends CallOptions {
   /** How fresh the result must be. Default `linearizable`. */
   readonly consistency?: ConsistencyLevel | undefined;
@@ -130,6 +133,7 @@ export interface Guard {
   readonly token: Revision;
 }
 
+/** Options that all writes accept. */
 export interface WriteOptions extends CallOptions {
   /**
    * Write only if this lock is still held; otherwise fail with GUARD_FAILED and change nothing. This fences
@@ -138,6 +142,7 @@ export interface WriteOptions extends CallOptions {
   readonly guard?: Guard | undefined;
 }
 
+/** Options of `increment`. */
 export interface IncrementOptions extends WriteOptions {
   /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
@@ -165,6 +170,7 @@ export interface LeaseState {
 /** A lease object or a lease id. */
 export type LeaseLike = number | Pick<LeaseState, 'id'>;
 
+/** Options of `put`. */
 export interface PutOptions extends WriteOptions {
   /**
    * Attach the key to this lease, so that it is deleted when the lease ends. Fails with LEASE_NOT_FOUND if
@@ -191,6 +197,7 @@ export interface PutOptions extends WriteOptions {
   readonly previous?: boolean | undefined;
 }
 
+/** Options of `delete`. */
 export interface DeleteOptions extends WriteOptions {
   /**
    * Delete only if the key's `modRevision` equals this, or fail with CONFLICT. For a single key only. At
@@ -222,6 +229,7 @@ export interface RangeSelection {
   readonly end?: BytesLike | undefined;
 }
 
+/** Options of `range`. */
 export interface RangeOptions extends RangeSelection, ReadOptions {
   /**
    * Continue after this key in reading order; with `reverse`, that means smaller keys. The key need not
@@ -237,8 +245,10 @@ export interface RangeOptions extends RangeSelection, ReadOptions {
   readonly keysOnly?: boolean | undefined;
 }
 
+/** Options of `count`. */
 export interface CountOptions extends RangeSelection, ReadOptions {}
 
+/** Options of `transact`. */
 export interface TransactOptions extends WriteOptions {
   /**
    * The maximum number of times the function runs before the call fails with CONFLICT. 1 to 1,000; default
@@ -247,6 +257,7 @@ export interface TransactOptions extends WriteOptions {
   readonly attemptsMax?: number | undefined;
 }
 
+/** Options of `lease`, `keepAlive` and `grantLease`. */
 export interface LeaseOptions extends WriteOptions {
   /**
    * The lease expires, and its keys are deleted, after this long without a renewal. 1,000 to 2,592,000,000
@@ -255,8 +266,10 @@ export interface LeaseOptions extends WriteOptions {
   readonly ttlMs: number;
 }
 
+/** Options of `tryLock`: those of `lock` without `waitMs`. */
 export type TryLockOptions = Omit<LockOptions, 'waitMs'>;
 
+/** Options of `lock` and `withLock`. */
 export interface LockOptions {
   /**
    * The TTL of the lock's lease: how long others wait if this process dies or is disconnected. 1,000 to
@@ -281,6 +294,7 @@ export interface LockOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Options of `barrier`. */
 export interface BarrierOptions extends TakeOptions {
   /** The number of participants to wait for. 1 to 1,000. */
   readonly parties: number;
@@ -291,6 +305,7 @@ export interface BarrierOptions extends TakeOptions {
   readonly ttlMs?: number | undefined;
 }
 
+/** Options of `queue`. */
 export interface QueueOptions {
   /**
    * If this client dies, its jobs become available to others after this long. 1,000 to 2,592,000,000; default
@@ -299,6 +314,7 @@ export interface QueueOptions {
   readonly ttlMs?: number | undefined;
 }
 
+/** Options of a queue's `take`. */
 export interface TakeOptions {
   /** Fail with TIMEOUT after this long. With 0, try once. 0 to 2^31-1; default: no limit. */
   readonly waitMs?: number | undefined;
@@ -306,6 +322,7 @@ export interface TakeOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Options of `lead`. */
 export interface LeadOptions {
   /** How long other candidates wait if the leader dies. 1,000 to 2,592,000,000; default 15,000. */
   readonly ttlMs?: number | undefined;
@@ -315,11 +332,13 @@ export interface LeadOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Options of `leader`. */
 export interface LeaderOptions {
   /** Ends the iteration with ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Options of `history`. */
 export interface HistoryOptions extends CallOptions {
   /** The maximum number of changes. 1 to 10,000; default 100. */
   readonly limit?: number | undefined;
@@ -327,6 +346,7 @@ export interface HistoryOptions extends CallOptions {
   readonly revision?: Revision | undefined;
 }
 
+/** Options of `diff`. */
 export interface DiffOptions extends CallOptions, RangeSelection {}
 
 /** A position in history: after a whole revision, or after one change within it. It can be stored as JSON. */
@@ -347,6 +367,7 @@ export interface WatchSelection extends RangeSelection {
   readonly ranges?: readonly RangeSelection[] | undefined;
 }
 
+/** Options of `backup`. */
 export interface BackupOptions extends CallOptions {
   /** Omit history and back up only the current version of each key. Default false. */
   readonly currentOnly?: boolean | undefined;
@@ -354,6 +375,7 @@ export interface BackupOptions extends CallOptions {
   readonly from?: string | undefined;
 }
 
+/** Options of `watch`. */
 export interface WatchOptions extends WatchSelection {
   /**
    * The first revision to deliver, at least 1. The watch waits if it does not exist yet. By default, writes
@@ -387,8 +409,10 @@ export interface WatchOptions extends WatchSelection {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Options of `live`. */
 export interface LiveOptions extends CallOptions, WatchSelection {}
 
+/** Options of `changesSince`. */
 export interface ChangesSinceOptions extends CallOptions, Omit<WatchSelection, 'ranges'> {
   /** The maximum number of changes. 1 to 10,000; default 1,000. */
   readonly limit?: number | undefined;
@@ -531,6 +555,7 @@ export const optionNames = {
   members: namesOf<CallOptions>(ofCall),
 };
 
+/** The result of `put`. */
 export interface PutResult {
   /** The store's revision after the write, which is also the key's `modRevision`. */
   readonly revision: Revision;
@@ -538,6 +563,7 @@ export interface PutResult {
   readonly previous?: Entry | undefined;
 }
 
+/** The result of `delete`. */
 export interface DeleteResult {
   /** The number of keys deleted. */
   readonly deleted: number;
@@ -547,6 +573,7 @@ export interface DeleteResult {
   readonly previous?: Entry | undefined;
 }
 
+/** The result of `getWithRevision`. */
 export interface GetResult {
   /** The entry, or `undefined` if the key does not exist. */
   readonly entry: Entry | undefined;
@@ -554,6 +581,7 @@ export interface GetResult {
   readonly revision: Revision;
 }
 
+/** The result of `countWithRevision`. */
 export interface CountResult {
   /** The number of keys in the range. */
   readonly count: number;
@@ -580,6 +608,7 @@ export interface NodeReport extends Partial<
   readonly refusedWrites?: number;
 }
 
+/** The result of `status`: the leader, the quorum and each node's report. */
 export interface ClusterStatus {
   /** `undefined` while no node of the cluster has been reached. */
   readonly clusterId: string | undefined;

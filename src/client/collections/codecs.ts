@@ -14,6 +14,7 @@ export interface Codec<Value = unknown> {
   decode(bytes: Uint8Array): unknown;
 }
 
+/** The built-in codecs: JSON, MessagePack, UTF-8 strings (`text`) and unchanged bytes (`raw`). */
 export type CodecName = 'json' | 'msgpack' | 'text' | 'raw';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

@@ -7,6 +7,7 @@ import type { Entry } from '../entry.js';
 
 type Found<Value> = { readonly value: Value } | { readonly error: KvorumError };
 
+/** An entry of a collection: an id and a decoded, validated value. */
 export class CollectionEntry<Value> {
   /** The key without the collection's prefix. */
   readonly id: string;

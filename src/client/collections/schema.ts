@@ -12,9 +12,11 @@ export interface StandardSchema<Input = unknown, Value = Input> {
   };
 }
 
+/** The result of validation: the output value, or a list of issues. */
 export type SchemaResult<Value> =
   { readonly value: Value; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
+/** One validation failure: its message and the path of the invalid field. */
 export interface SchemaIssue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;

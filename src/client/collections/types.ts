@@ -95,9 +95,44 @@ export interface Collection<Value, Input = Value> {
     target: string | WithIds<RangeSelection>,
     options?: DeleteOptions,
   ): Promise<WithPrevious<DeleteResult, Value>>;
+  /**
+   * Reads the entries in byte order of their ids, at one revision.
+   *
+   * @example
+   * ```ts
+   * for await (const { id, value } of users.range({ limit: 10 })) console.log(id, value.name);
+   * ```
+   */
   range(options?: WithIds<RangeOptions>): CollectionRange<Value>;
+  /**
+   * Counts the entries. It lists their keys, in order to exclude lock keys.
+   *
+   * @example
+   * ```ts
+   * const total = await users.count();
+   * ```
+   */
   count(options?: WithIds<CountOptions>): Promise<number>;
+  /**
+   * Streams the changes to the collection.
+   *
+   * @example
+   * ```ts
+   * for await (const { events } of users.watch()) {
+   *   for (const { kind, id, entry } of events) console.log(kind, id, entry?.value);
+   * }
+   * ```
+   */
   watch(options?: WithIds<WatchOptions>): CollectionWatch<Value>;
+  /**
+   * Returns an in-memory copy of the collection that a watch keeps up to date.
+   *
+   * @example
+   * ```ts
+   * await using view = await users.live();
+   * console.log(view.get('ada')?.value.name);
+   * ```
+   */
   live(options?: WithIds<LiveOptions>): Promise<CollectionView<Value>>;
   /**
    * Binds the collection to the scope of a `transact` function.
@@ -162,6 +197,7 @@ export type WithEvents<Changes, Value> = {
   readonly [Name in keyof Changes]: Name extends 'events' ? readonly CollectionEvent<Value>[] : Changes[Name];
 };
 
+/** A `WatchBatch` with collection events. */
 export type CollectionBatch<Value> = WithEvents<WatchBatch, Value>;
 
 /** A `Watch` whose events have ids and typed values. */
@@ -171,6 +207,7 @@ export interface CollectionWatch<Value>
     AsyncDisposable,
     Pick<Watch, 'started' | 'status' | 'position' | 'close'> {}
 
+/** `LiveChanges` with collection events. */
 export type CollectionChanges<Value> = WithEvents<LiveChanges, Value>;
 
 /**

@@ -17,9 +17,11 @@ export interface Difference {
   readonly keyText: string;
   /** The entry at the earlier revision, or `undefined` if the key did not exist. */
   readonly before: Entry | undefined;
+  /** The entry at the later revision, or `undefined` if the key did not exist. */
   readonly after: Entry | undefined;
 }
 
+/** The result of `undo`. */
 export interface UndoResult {
   /** The store's revision after the undo. An undo is an ordinary write and can itself be undone. */
   readonly revision: Revision;

@@ -2,6 +2,7 @@
 
 import type { CallOptions } from '../options.js';
 
+/** A member of the cluster, as `members.list` returns it. */
 export interface ClusterMember {
   /** The node's name, with a suffix (`n3.1f0c77ab`) if an earlier node had the same name. */
   readonly id: string;

@@ -41,6 +41,7 @@ export interface LeasedStep {
   readonly ttlMs?: number | undefined;
 }
 
+/** Writes `value` to the key `put`. */
 export interface PutStep extends LeasedStep {
   readonly put: BytesLike;
   readonly value: BytesLike;
@@ -48,6 +49,7 @@ export interface PutStep extends LeasedStep {
   readonly previous?: boolean | undefined;
 }
 
+/** Deletes a key or a range. */
 export interface DeleteStep {
   /** A key, or a range of up to 10,000 keys. */
   readonly delete: BytesLike | RangeSelection;
@@ -97,10 +99,12 @@ export interface PutStampedStep extends LeasedStep {
   readonly value: BytesLike;
 }
 
+/** Reads a key. */
 export interface GetStep {
   readonly get: BytesLike;
 }
 
+/** Reads a range. */
 export interface RangeStep {
   readonly range: RangeSelection & {
     /** At least 1. Default: the whole range, which must fit the transaction's read limit. */
@@ -118,10 +122,13 @@ export interface TransactionStep {
   readonly transaction: Transaction;
 }
 
+/** A step that writes. `batch` accepts only these. */
 export type WriteStep =
   PutStep | DeleteStep | IncrementStep | MinStep | MaxStep | AppendStep | PutStampedStep;
+/** Any step of a transaction: a write, a read or a nested transaction. */
 export type Step = WriteStep | GetStep | RangeStep | TransactionStep;
 
+/** The argument of `txn`: compares, and the steps to run if they hold or fail. */
 export interface Transaction {
   /** The conditions, all evaluated against the state before the transaction. Default: none. */
   readonly compare?: readonly CompareOptions[] | undefined;
@@ -150,6 +157,7 @@ export interface StepResult {
   readonly transaction?: TransactionOutcome;
 }
 
+/** Which branch of a transaction ran, and the results of its steps. */
 export interface TransactionOutcome {
   /** Whether all compares held. */
   readonly succeeded: boolean;
@@ -157,6 +165,7 @@ export interface TransactionOutcome {
   readonly results: readonly StepResult[];
 }
 
+/** The result of `txn`. */
 export interface TransactionResult extends TransactionOutcome {
   /**
    * The store's revision after the transaction. It is a new revision only if the transaction changed
@@ -165,6 +174,7 @@ export interface TransactionResult extends TransactionOutcome {
   readonly revision: Revision;
 }
 
+/** The result of `increment`. */
 export interface IncrementResult {
   readonly revision: Revision;
   /** The new value. It is exact up to 2^53; beyond that, use `entry.text()`. */
@@ -174,12 +184,14 @@ export interface IncrementResult {
   readonly previous?: Entry | undefined;
 }
 
+/** The result of `batch`. */
 export interface BatchResult {
   readonly revision: Revision;
   /** The total number of keys deleted. */
   readonly deleted: number;
 }
 
+/** The result of `transactWithRevision`. */
 export interface TransactResult<T> {
   /** What the function returned in the attempt that committed. */
   readonly result: T;

@@ -82,6 +82,7 @@ export interface WatchBatch {
   readonly position: WatchPosition;
 }
 
+/** The state and progress of a watch or live view. */
 export interface WatchStatus {
   /**
    * - `live`: changes arrive as they happen.
