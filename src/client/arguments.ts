@@ -21,6 +21,7 @@ import {
   type ConsistencyLevel,
   type FieldNames,
   type LeaseState,
+  type LockOptions,
   type PutOptions,
   type RangeSelection,
   type TlsOptions,
@@ -220,8 +221,8 @@ export function transactionFunctionOf<T>(value: unknown): TransactionFunction<T>
   throw invalid(`transact takes a function that reads and writes through its argument, not ${shown(value)}`);
 }
 
-export function registerFunctionOf(value: unknown): RegisterFunction {
-  return functionOf(value, 'keep') as RegisterFunction;
+export function registerFunctionOf(value: unknown, call: string): RegisterFunction {
+  return functionOf(value, call) as RegisterFunction;
 }
 
 /** Validates a callback argument of `call`. */
@@ -569,15 +570,20 @@ export function waitOf(value: unknown): number | undefined {
   throw invalid(`waitMs must be an integer 0 .. ${timeoutMsMax}, not ${shown(value)}`);
 }
 
-/** Converts the `shared` and `places` options to a lock mode. */
-export function lockModeOf(shared: unknown, places: unknown): 'exclusive' | 'shared' | `places ${number}` {
-  const isShared = flagOf(shared, 'shared');
-  if (places === undefined || places === 1) return isShared ? 'shared' : 'exclusive';
-  if (isShared) throw invalid('shared and places exclude each other; give one of them');
-  if (typeof places === 'number' && Number.isSafeInteger(places) && places >= 1 && places <= 1_000) {
-    return `places ${places}`;
+/** Converts the `shared` and `permits` options to a lock mode. `places` is another name for `permits`. */
+export function lockModeOf(options: LockOptions): 'exclusive' | 'shared' | `places ${number}` {
+  const { shared, permits, places } = options;
+  if (permits !== undefined && places !== undefined && !Object.is(permits, places)) {
+    throw invalid(
+      `permits (${shown(permits)}) and places (${shown(places)}) are the same option and must be equal; pass only permits`,
+    );
   }
-  throw invalid(`places must be an integer 1 .. 1000, not ${shown(places)}`);
+  const [name, count] = permits === undefined ? ['places', places] : ['permits', permits];
+  const isShared = flagOf(shared, 'shared');
+  if (count === undefined || count === 1) return isShared ? 'shared' : 'exclusive';
+  if (isShared) throw invalid(`shared and ${name} exclude each other; give one of them`);
+  if (Number.isSafeInteger(count) && count >= 1 && count <= 1_000) return `places ${count}`;
+  throw invalid(`${name} must be an integer 1 .. 1000, not ${shown(count)}`);
 }
 
 /** Validates the number of participants of a barrier. */

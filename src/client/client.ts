@@ -389,12 +389,24 @@ export class KvorumClient implements Kvorum {
     return this.#leases.grant(check.ttlOf(given.ttlMs), { timeoutMs, signal, guard });
   }
 
-  async keep(register: RegisterFunction, options: LeaseOptions): Promise<Registration> {
-    const given = check.optionsOf(options, 'keep');
+  keepAlive(register: RegisterFunction, options: LeaseOptions): Promise<Registration> {
+    return this.#keepAlive('keepAlive', register, options);
+  }
+
+  keep(register: RegisterFunction, options: LeaseOptions): Promise<Registration> {
+    return this.#keepAlive('keep', register, options);
+  }
+
+  async #keepAlive(
+    call: 'keepAlive' | 'keep',
+    register: RegisterFunction,
+    options: LeaseOptions,
+  ): Promise<Registration> {
+    const given = check.optionsOf(options, call);
     const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
     const { signal, guard } = given;
     const ttlMs = check.ttlOf(given.ttlMs);
-    return this.#leases.keep(check.registerFunctionOf(register), ttlMs, { timeoutMs, signal, guard });
+    return this.#leases.keep(check.registerFunctionOf(register, call), ttlMs, { timeoutMs, signal, guard });
   }
 
   async grantLease(options: LeaseOptions): Promise<number> {
@@ -406,8 +418,15 @@ export class KvorumClient implements Kvorum {
     });
   }
 
+  async keepLeaseAlive(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<void> {
+    await this.#renewLease(lease, check.optionsOf(options, 'keepLeaseAlive'));
+  }
+
   async keepLease(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<void> {
-    const given = check.optionsOf(options, 'keepLease');
+    await this.#renewLease(lease, check.optionsOf(options, 'keepLease'));
+  }
+
+  async #renewLease(lease: LeaseLike, given: WriteOptions): Promise<void> {
     const leaseId = check.givenLeaseOf(lease);
     const { count } = await this.#write({ kind: 'keepLeases', leaseIds: [leaseId] }, given);
     if (count > 0) return;

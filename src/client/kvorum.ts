@@ -443,17 +443,27 @@ export interface Leases {
    *
    * @example
    * ```ts
-   * await using registration = await kv.keep(
+   * await using registration = await kv.keepAlive(
    *   (lease) => kv.put('services/api/1', '10.0.0.5:8080', { lease }),
    *   { ttlMs: 15_000 },
    * );
+   * ```
+   */
+  keepAlive(register: RegisterFunction, options: LeaseOptions): Promise<Registration>;
+
+  /**
+   * The same as `keepAlive`.
+   *
+   * @example
+   * ```ts
+   * await using registration = await kv.keep((lease) => kv.put('up', '', { lease }), { ttlMs: 15_000 });
    * ```
    */
   keep(register: RegisterFunction, options: LeaseOptions): Promise<Registration>;
 
   /**
    * Grants a lease that is not renewed automatically, and returns its id. It expires `ttlMs` after it was
-   * granted or last renewed with `keepLease`, which suits short-lived processes. Fails as `lease` does.
+   * granted or last renewed with `keepLeaseAlive`, which suits short-lived processes. Fails as `lease` does.
    *
    * @example
    * ```ts
@@ -470,7 +480,17 @@ export interface Leases {
    * @example
    * ```ts
    * const lease = await kv.grantLease({ ttlMs: 60_000 });
-   * await kv.keepLease(lease);
+   * await kv.keepLeaseAlive(lease);
+   * ```
+   */
+  keepLeaseAlive(lease: LeaseLike, options?: WriteOptions): Promise<void>;
+
+  /**
+   * The same as `keepLeaseAlive`.
+   *
+   * @example
+   * ```ts
+   * await kv.keepLease(await kv.grantLease({ ttlMs: 60_000 }));
    * ```
    */
   keepLease(lease: LeaseLike, options?: WriteOptions): Promise<void>;

@@ -288,7 +288,12 @@ export interface LockOptions {
   readonly waitMs?: number | undefined;
   /** Acquire a shared (read) lock. An exclusive request waits for all shared holders. Default false. */
   readonly shared?: boolean | undefined;
-  /** The same as `permits`. */
+  /**
+   * Makes the lock a semaphore with this many concurrent holders. All users of the name must pass the same
+   * number. 1 to 1,000; default 1. Above 1 it cannot be combined with `shared`.
+   */
+  readonly permits?: number | undefined;
+  /** The same as `permits`. If both are set, they must be equal. */
   readonly places?: number | undefined;
   /** Cancels waiting with ABORTED. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
@@ -506,8 +511,10 @@ export const optionNames = {
   transactWithRevision: namesOf<TransactOptions>({ attemptsMax: true, ...ofWrite }),
   scopePut: namesOf<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),
   lease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
+  keepAlive: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
   keep: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
   grantLease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
+  keepLeaseAlive: namesOf<WriteOptions>(ofWrite),
   keepLease: namesOf<WriteOptions>(ofWrite),
   leases: namesOf<CallOptions>(ofCall),
   leaseKeys: namesOf<CallOptions>(ofCall),
@@ -517,10 +524,18 @@ export const optionNames = {
     lease: true,
     waitMs: true,
     shared: true,
+    permits: true,
     places: true,
     signal: true,
   }),
-  tryLock: namesOf<TryLockOptions>({ ttlMs: true, lease: true, shared: true, places: true, signal: true }),
+  tryLock: namesOf<TryLockOptions>({
+    ttlMs: true,
+    lease: true,
+    shared: true,
+    permits: true,
+    places: true,
+    signal: true,
+  }),
   release: namesOf<CallOptions>(ofCall),
   lead: namesOf<LeadOptions>({ ttlMs: true, value: true, signal: true }),
   leader: namesOf<LeaderOptions>({ signal: true }),

@@ -75,6 +75,7 @@ const ofLock = {
   lease: 'other',
   waitMs: 'count',
   shared: 'flag',
+  permits: 'count',
   places: 'count',
   signal: 'signal',
 } as const;
@@ -165,8 +166,10 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
   compact: { given: [[1, 'count']], options: ofWrite },
   raiseRevision: { given: [[1, 'count']], options: ofWrite },
   lease: { given: [], options: { ttlMs: 'other', ...ofWrite } },
+  keepAlive: { given: [[() => 'done', 'function']], options: { ttlMs: 'other', ...ofWrite } },
   keep: { given: [[() => 'done', 'function']], options: { ttlMs: 'other', ...ofWrite } },
   grantLease: { given: [], options: { ttlMs: 'other', ...ofWrite } },
+  keepLeaseAlive: { given: [[7, 'lease']], options: ofWrite },
   keepLease: { given: [[7, 'lease']], options: ofWrite },
   leases: { given: [], options: ofCall },
   leaseKeys: { given: [[7, 'lease']], options: ofCall },
@@ -174,7 +177,14 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
   lock: { given: [['l', 'name']], options: ofLock },
   tryLock: {
     given: [['l', 'name']],
-    options: { ttlMs: 'other', lease: 'other', shared: 'flag', places: 'count', signal: 'signal' },
+    options: {
+      ttlMs: 'other',
+      lease: 'other',
+      shared: 'flag',
+      permits: 'count',
+      places: 'count',
+      signal: 'signal',
+    },
   },
   withLock: {
     given: [

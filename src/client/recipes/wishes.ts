@@ -9,7 +9,7 @@ import type { LockWish } from './locks.js';
 export const defaultTtlMs = 15_000;
 
 export function lockWishOf(name: unknown, options: LockOptions): LockWish {
-  const { lease, ttlMs, waitMs, shared, places, signal } = options;
+  const { lease, ttlMs, waitMs, signal } = options;
   if (lease !== undefined && ttlMs !== undefined) {
     throw check.invalid('lease and ttlMs exclude each other; give one of them');
   }
@@ -18,7 +18,7 @@ export function lockWishOf(name: unknown, options: LockOptions): LockWish {
     ttlMs: ttlMs === undefined ? defaultTtlMs : check.ttlOf(ttlMs),
     lease: lease === undefined ? undefined : check.ownLeaseOf(lease),
     waitMs: check.waitOf(waitMs),
-    mode: check.lockModeOf(shared, places),
+    mode: check.lockModeOf(options),
     signal: check.signalOf(signal),
   };
 }
