@@ -1,17 +1,14 @@
-// What stands in the frames of a backup behind its header, big endian:
+// Encodes and validates the bodies of the backup frames that follow the header. It must never return a key
+// version that a store could not hold. All numbers are big-endian.
 //
-//   versions  0  8  revision        one behind the other, as many as there are in the frame
-//             8  4  sub             place among what the revision wrote, from 0
+//   versions  0  8  revision        repeated until the end of the frame
+//             8  4  sub             position among the revision's writes, from 0
 //            12  1  kind            1: written, 2: deleted
-//            13  2  length of the key, bytes
+//            13  2  key length in bytes
 //            15     key
-//            then, where it was written: u64 createRevision, u64 version, u64 leaseId, u32 length, value
-//
-//   moments   u64 revision, u64 clusterTimeMs, u64 wallTimeMs, u64 supersededBytes, one behind the other
-//
+//            then, if written: u64 createRevision, u64 version, u64 leaseId, u32 length, value
+//   moments   u64 revision, u64 clusterTimeMs, u64 wallTimeMs, u64 supersededBytes, repeated
 //   end       u64 versions, u64 deletions, u64 moments, u64 bytes of keys and values
-//
-// Must never give out a version that no store can hold.
 
 import { numberAt, writeByteString, writeNumber, writeWord } from '../base/bytes.js';
 import { kvLimits } from '../kv/commands.js';
@@ -19,13 +16,13 @@ import type { HistoryPlace } from '../kv/records/schema.js';
 import type { SavedVersion } from '../kv/saved/types.js';
 import type { Moment } from '../kv/tables/moments.js';
 
-/** What a whole backup holds. */
+/** Counts of everything in a backup. */
 export interface BackupTotals {
-  /** Written, those that were superseded included. */
+  /** Written versions, including superseded ones. */
   readonly versions: number;
   readonly deletions: number;
   readonly moments: number;
-  /** Of keys and values. */
+  /** Total size of keys and values. */
   readonly bytes: number;
 }
 
@@ -68,16 +65,17 @@ function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
   return next + writtenBytes + value.length;
 }
 
-/** How far the versions of a backup have come. */
+/** Progress through the versions of a backup. */
 export interface VersionsRead {
-  /** Of the last one. */
+  /** History position of the last version read. */
   readonly place: HistoryPlace;
   readonly totals: BackupTotals;
 }
 
 /**
- * Whether the body is whole versions that follow on those before, through `revisionMax` at most: how far they
- * come, or what is wrong with them in words. Makes nothing for a version, since most readers need none.
+ * Checks that the body holds only complete versions, in order after `before` and not above `revisionMax`.
+ * Returns the new progress, or a description of the problem. Allocates nothing per version, because most
+ * callers do not need them decoded.
  */
 export function checkVersions(
   body: Buffer,
@@ -122,7 +120,7 @@ function endOfVersion(body: Buffer, at: number): number | string {
   return end > body.length ? 'it ends within a value' : end;
 }
 
-/** Of a body that `checkVersions` has passed; their values are views into it. */
+/** Decodes a body that passed `checkVersions`. The values are views into it. */
 export function decodeVersions(body: Buffer): SavedVersion[] {
   const versions: SavedVersion[] = [];
   for (let at = 0; at < body.length;) {
@@ -142,7 +140,7 @@ function readVersion(body: Buffer, at: number): SavedVersion {
     return { revision, sub, key, deleted: true, value: noBytes, createRevision: 0, version: 0, leaseId: 0 };
   }
   const end = next + writtenBytes + body.readUInt32BE(next + 24);
-  // Field by field: spreading takes ten times as long, and this is made for every version.
+  // No object spread: it is ten times slower, and this runs for every version.
   return {
     revision,
     sub,
@@ -190,7 +188,7 @@ export function decodeTotals(body: Buffer): BackupTotals | string {
   return { versions, deletions, moments, bytes };
 }
 
-/** What the totals are with one part more. */
+/** Returns `totals` with `versions` counted in. */
 export function addVersions(totals: BackupTotals, versions: readonly SavedVersion[]): BackupTotals {
   let { deletions, bytes } = totals;
   for (const { deleted: isDeleted, key, value } of versions) {

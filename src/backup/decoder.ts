@@ -1,5 +1,5 @@
-// Reads a backup and trusts nothing of it: what comes out was written as it stands, in this order, and is all
-// there is once the totals have come. Whoever acts on a part before them must be able to take that back.
+// Decodes a backup as untrusted input. Each part it yields is intact and in order, but the backup is known to
+// be complete only when the totals arrive. A caller that acts on earlier parts must be able to roll back.
 
 import { inflateRawSync } from 'node:zlib';
 import { assertNever } from '../base/assert.js';
@@ -23,11 +23,11 @@ export type BackupPart =
   | SavedPart
   | { readonly kind: 'end'; readonly totals: BackupTotals };
 
-/** A part of which versions are still bytes. */
+/** A validated part whose versions are not decoded yet. */
 type CheckedPart =
   Exclude<BackupPart, { kind: 'versions' }> | { readonly kind: 'versions'; readonly body: Buffer };
 
-/** What may come behind a frame of each kind. */
+/** The frame kinds that may follow each kind. */
 const followers: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
   nothing: ['header'],
   header: ['versions', 'moments', 'end'],
@@ -43,24 +43,24 @@ export class BackupDecoder {
   private place: HistoryPlace = { revision: 0, sub: 0 };
   private totals: BackupTotals = noTotals;
 
-  /** Bytes of the file that were understood. */
+  /** Bytes of the file parsed so far. */
   get bytesRead(): number {
     return this.frames.bytesRead;
   }
 
-  /** Of the last version that was read; 0 before the first. */
+  /** Revision of the last version read; 0 before the first. */
   get revisionRead(): number {
     return this.place.revision;
   }
 
-  /** What was read so far, to be compared with what the end says. */
+  /** Totals read so far. They must equal those in the end frame. */
   get found(): BackupTotals {
     return this.totals;
   }
 
   /**
-   * The parts that are whole with these bytes, which follow on those before. Throws `CORRUPT`, with
-   * `details.offset`, and `FORMAT` for a newer backup; then nothing more is to be read.
+   * Takes the next bytes of the file and yields the parts they complete. Throws `CORRUPT` with
+   * `details.offset`, or `FORMAT` for a newer backup. The decoder must not be used after an error.
    */
   *push(bytes: Uint8Array): Generator<BackupPart> {
     for (const frame of this.frames.push(bytes)) {
@@ -69,7 +69,7 @@ export class BackupDecoder {
     }
   }
 
-  /** In place of `push`, with all its checks, for whoever only passes the frames on. */
+  /** Like `push`, with the same checks, but yields raw frames for a caller that only forwards them. */
   *check(bytes: Uint8Array): Generator<Frame> {
     for (const frame of this.frames.push(bytes)) {
       this.checked(frame);
@@ -77,7 +77,7 @@ export class BackupDecoder {
     }
   }
 
-  /** The file ends here. Throws `CORRUPT` when a part of it is missing. */
+  /** Signals the end of the file. Throws `CORRUPT` if the backup is truncated. */
   end(): void {
     this.frames.end();
   }

@@ -1,4 +1,5 @@
-// Makes a backup out of what a store's reader gives: chunk by chunk, so that nobody ever holds more of it.
+// Encodes a backup from the parts that a store reader yields. It works chunk by chunk, so memory use is
+// bounded.
 
 import { asBuffer } from '../base/bytes.js';
 import type { SavedPart, SavedVersion } from '../kv/saved/types.js';
@@ -18,12 +19,12 @@ export class BackupEncoder {
   private readonly frames = new FrameWriter();
   private totals: BackupTotals = noTotals;
 
-  /** First of all. */
+  /** Encodes the header frame. Call this first. */
   begin(header: BackupHeader): Uint8Array {
     return this.frames.write('header', encodeHeader(header));
   }
 
-  /** Frames of some 256 KiB, or one larger version. */
+  /** Encodes a part as frames of about 256 KiB. A larger version gets a frame of its own. */
   part(part: SavedPart): Uint8Array[] {
     if (part.kind === 'moments') {
       this.totals = { ...this.totals, moments: this.totals.moments + part.moments.length };
@@ -35,7 +36,7 @@ export class BackupEncoder {
     );
   }
 
-  /** Last of all: without it the backup is refused. */
+  /** Encodes the end frame. Call this last: a backup without it is rejected. */
   end(): Uint8Array {
     return this.frames.write('end', encodeTotals(this.totals));
   }

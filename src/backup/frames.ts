@@ -1,33 +1,31 @@
-// The frames of a backup file: what cuts it into pieces, says where each belongs, and finds every byte that
-// is missing, too many or another one. Knows nothing of what is in them. docs/backup-format.md describes all
-// of it. Must never allocate by a length that was not compared with its limit.
+// Framing of a backup file. Frame numbers and chained checksums detect missing, extra, reordered and altered
+// bytes. Bodies are opaque here, and no length is used for an allocation before it is checked against its
+// limit. docs/backup-format.md specifies the format. All numbers are big-endian.
 //
 //   file   0  8  magic   8  4  version   12  frames, up to the end of the file
 //
-//   frame  0  4  check   CRC-32 of all that follows of the frame, begun with the check of the frame before
-//                        it; that of the first one with the CRC-32 of the 12 bytes before it
-//          4  4  length  of the body, bytes
+//   frame  0  4  check   CRC-32 of the rest of the frame, seeded with the previous frame's check;
+//                        the first frame is seeded with the CRC-32 of the 12 bytes before it
+//          4  4  length  of the body in bytes
 //          8  4  number  0, 1, 2 …
 //         12  1  kind    header, versions, moments or end
-//         13  1  packing 0: the body as it is; 1: raw deflate (RFC 1951)
+//         13  1  packing 0: uncompressed; 1: raw deflate (RFC 1951)
 //         14  2  zero
 //         16     body
-//
-// All numbers are big endian.
 
 import { crc32 } from '../base/crc32.js';
 import { asBuffer, concatBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 
-/** Raised when the meaning of bytes changes. A newer one is refused. */
+/** Incremented when the meaning of any byte changes. A file with a newer version is rejected. */
 const formatVersion = 1;
 const magic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
 const frameHeadBytes = 16;
 
-/** What a writer aims for, bytes. */
+/** The body size that a writer aims for. */
 export const bodyBytesTarget = 262_144;
-/** Room for the largest version, and the rest of the chunk that it ends. */
+/** Fits the largest version plus the rest of the chunk that it ends. */
 export const bodyBytesMax = 2 * 1_048_576;
 
 export const frameKinds = { header: 1, versions: 2, moments: 3, end: 4 } as const;
@@ -41,17 +39,17 @@ export interface Frame {
   readonly packing: Packing;
   /** A view into the file's bytes. */
   readonly body: Uint8Array;
-  /** From 0; the frame begins at `offset` of the file. */
+  /** Counted from 0. The frame starts at byte `offset` of the file. */
   readonly number: number;
   readonly offset: number;
 }
 
-/** Puts frames one behind the other. */
+/** Numbers and checksums consecutive frames. */
 export class FrameWriter {
   private check = 0;
   private count = 0;
 
-  /** The frame; before the first one what the file begins with. */
+  /** Encodes the next frame. The first one is preceded by the file's preamble. */
   write(kind: FrameKind, body: Uint8Array, packing: Packing = 'plain'): Uint8Array {
     const begin = this.count === 0 ? preambleBytes : 0;
     const bytes = Buffer.allocUnsafe(begin + frameHeadBytes + body.length);
@@ -72,25 +70,25 @@ export class FrameWriter {
   }
 }
 
-/** Takes a file apart, however its bytes are cut; holds one frame of it. */
+/** Splits a file into frames, wherever its chunks begin and end. Buffers one frame. */
 export class FrameReader {
   private waiting: Uint8Array[] = [];
   private waitingBytes = 0;
-  /** What must be there before anything can be done. */
+  /** Bytes that must be buffered before parsing can continue. */
   private neededBytes = preambleBytes;
   private check: number | undefined;
   private count = 0;
   private offset = 0;
   private hasEnded = false;
 
-  /** Bytes of the file that were understood. */
+  /** Bytes of the file parsed so far. */
   get bytesRead(): number {
     return this.offset;
   }
 
   /**
-   * The frames that are whole now. Throws `CORRUPT`, with `details.offset`, for whatever is not as it was
-   * written, and `FORMAT` for a newer file.
+   * Yields the frames that these bytes complete. Throws `CORRUPT` with `details.offset` for altered data, and
+   * `FORMAT` for a newer file.
    */
   *push(bytes: Uint8Array): Generator<Frame> {
     if (bytes.length > 0) this.waiting.push(bytes);
@@ -122,7 +120,7 @@ export class FrameReader {
     }
   }
 
-  /** The file ends here. Throws `CORRUPT` when that is too early. */
+  /** Signals the end of the file. Throws `CORRUPT` if the end frame is missing. */
   end(): void {
     if (this.hasEnded) return;
     const bytes = this.offset + this.waitingBytes;
@@ -130,7 +128,7 @@ export class FrameReader {
   }
 
   private take(window: Buffer, bytes: number, neededBytes: number): void {
-    // An empty rest would have the next piece copied, to be joined with it.
+    // Keeping an empty remainder would make `concatBytes` copy the next chunk.
     this.waiting = bytes < window.length ? [window.subarray(bytes)] : [];
     this.waitingBytes -= bytes;
     this.offset += bytes;
@@ -157,7 +155,7 @@ export class FrameReader {
   }
 }
 
-/** The check that the first frame begins with. */
+/** Validates magic and version, and returns the seed of the first frame's checksum. */
 function checkPreamble(bytes: Buffer): number {
   if (!bytes.subarray(0, magic.length).equals(magic)) {
     throw damagedBackup(0, 'it does not begin as a backup of kvorum does');
@@ -170,7 +168,7 @@ function checkPreamble(bytes: Buffer): number {
   return crc32(bytes.subarray(0, preambleBytes));
 }
 
-/** The `CORRUPT` error for a backup: what is wrong, and at which of its bytes. */
+/** The `CORRUPT` error for a backup, with the problem and its byte offset. */
 export function damagedBackup(offset: number, problem: string): KvorumError {
   const message = `the backup is damaged at byte ${offset}: ${problem}`;
   return new KvorumError('CORRUPT', message, { details: { offset } });

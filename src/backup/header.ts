@@ -1,28 +1,29 @@
-// What a backup says of itself before anything else: a JSON object, so that people and other programs can
-// read it. A later version may add fields; those that are here never change their meaning.
+// The header of a backup. It is a JSON object, so that people and other programs can read it. Later versions
+// may add fields, but existing fields never change their meaning.
 
 import { asBuffer } from '../base/bytes.js';
 import type { SavedState } from '../kv/saved/state.js';
 
-/** Where a backup comes from, and the state that it is of. */
+/** The origin of a backup and the state that it captures. */
 export interface BackupHeader extends SavedState {
   readonly clusterId: string;
-  /** Of clusters that this one was restored from, the newest last. */
+  /** Ids of the clusters that this one was restored from, newest last. */
   readonly earlierIds: readonly string[];
-  /** As its certificates have it; `null` where it has no name. */
+  /** The name in the cluster's certificates; `null` if it has none. */
   readonly clusterName: string | null;
-  /** Whose store was read. */
+  /** The node whose store was read. */
   readonly nodeId: string;
   /**
-   * `member`: of a running member, and all of it was committed. `folder`: of the folder of a stopped node,
-   * with the end of its log, of which entries after `commitIndex` may never have been committed.
+   * `member`: taken from a running member, so everything in it was committed. `folder`: taken from the data
+   * directory of a stopped node, including the tail of its log; entries after `commitIndex` may never have
+   * been committed.
    */
   readonly source: 'member' | 'folder';
-  /** As far as the node knew; at most `index`. */
+  /** The commit index known to the node; at most `index`. */
   readonly commitIndex: number;
-  /** History was left out: each key is there as it was at `revision`. */
+  /** History was omitted: the backup holds each key as of `revision`. */
   readonly currentOnly: boolean;
-  /** By the clock of that machine when its store was read, milliseconds since 1970. */
+  /** When the store was read, in Unix milliseconds by that machine's clock. */
   readonly savedMs: number;
 }
 
@@ -54,12 +55,12 @@ const fields: Readonly<Record<keyof BackupHeader, Check>> = {
 
 const names = Object.keys(fields) as (keyof BackupHeader)[];
 
-/** In the order of `fields`, whatever order they were given in. */
+/** Always writes the properties in the order of `fields`. */
 export function encodeHeader(header: BackupHeader): Uint8Array {
   return Buffer.from(JSON.stringify(Object.fromEntries(names.map((name) => [name, header[name]]))));
 }
 
-/** The header, or what is wrong with it in words. */
+/** Returns the header, or a description of the problem. */
 export function decodeHeader(bytes: Uint8Array): BackupHeader | string {
   let given: unknown;
   try {

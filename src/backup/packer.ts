@@ -1,19 +1,22 @@
-// Makes a backup smaller on its way to a file. Who reads a store has better things to do: nodes send what
-// they read, and this is done where the file is written, beside the loop.
+// Compresses the frames of a backup. It runs in the process that writes the file, on the thread pool, so the
+// node that reads the store spends no CPU on it.
 
 import { deflateRaw } from 'node:zlib';
 import { FrameWriter, type Frame } from './frames.js';
 
-/** Below this a body is not worth it, and so is one that does not become an eighth smaller. */
+/** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
 const bodyBytesMin = 256;
-/** After so many in a row that were not, only one of as many is tried. */
+/** After this many incompressible frames in a row, only one frame in this many is tried. */
 const vainMax = 16;
-/** Frames that are deflated while the next one is read. With that one, a thread of four is left to write. */
+/**
+ * Frames being deflated while the next is read. With that one they use three of the four pool threads,
+ * leaving one for writes.
+ */
 const aheadMax = 2;
 
 interface Begun {
   readonly frame: Frame;
-  /** `undefined`: it is not tried. */
+  /** The deflated body; `undefined` if compression is skipped. */
   readonly small: Promise<Uint8Array> | undefined;
 }
 
@@ -23,15 +26,15 @@ export class BackupPacker {
   private inVain = 0;
 
   /**
-   * Takes the next frame, whose bytes must stay as they are, and gives the next bytes of the file: up to two
-   * frames are held back, none after the last one. One call at a time.
+   * Takes the next frame, whose bytes must not change afterwards, and returns the next bytes of the file. Up
+   * to two frames are held back, and the last frame flushes them. Calls must not overlap.
    */
   async pack(frame: Frame): Promise<Uint8Array[]> {
     const { kind, packing, body, number } = frame;
     const isHopeless = this.inVain >= vainMax && number % vainMax !== 0;
     const isTried = kind === 'versions' && packing === 'plain' && body.length >= bodyBytesMin && !isHopeless;
     const small = isTried ? deflated(body) : undefined;
-    // A failure is told when it is this frame's turn, which may never come.
+    // A failure surfaces when this frame is awaited, which may never happen.
     small?.catch(() => undefined);
     this.begun.push({ frame, small });
     const dueCount = Math.max(0, this.begun.length - (kind === 'versions' ? aheadMax : 0));
@@ -49,7 +52,8 @@ export class BackupPacker {
 }
 
 function deflated(body: Uint8Array): Promise<Uint8Array> {
-  // The fastest: twice the time would make it a tenth smaller. Each chunk is a trip to a thread and back.
+  // The fastest level: twice the CPU time would save only a tenth. Each chunk costs a round trip to the
+  // thread pool.
   const options = { level: 1, chunkSize: body.length };
   return new Promise((resolve, reject) => {
     deflateRaw(body, options, (error, small) => (error === null ? resolve(small) : reject(error)));

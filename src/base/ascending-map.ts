@@ -1,17 +1,18 @@
-// A map for what is under way: numbers come in ascending order, and mostly go in the same. V8's own Map makes
-// a new table every few dozen entries that come and go, and the old one keeps what it held until a full
-// collection: so every request was copied to the old generation, which was a third of a client's time.
+// A map for in-flight requests, whose numeric keys are added in ascending order and mostly deleted in the
+// same order. Under such churn V8's `Map` allocates a new table every few dozen entries, and the old table
+// retains its values until a full GC. That promotes every request to the old generation and costs a third of
+// a client's CPU time.
 
 import { assert } from './assert.js';
 
-/** Places of what has gone are given up when they are more than so many, and more than those in use. */
+/** The arrays are compacted when deleted slots outnumber live ones by more than this. */
 const goneMin = 32;
 
 export class AscendingMap<Value extends object> {
-  // Two columns of one table; `undefined`: deleted.
+  // Parallel arrays. An `undefined` item is a deleted slot.
   private readonly numbers: number[] = [];
   private readonly items: (Value | undefined)[] = [];
-  /** The place of the first one that is there, and the one after the last that was set. */
+  /** `start` is the first live slot, and `end` is one past the last slot set. */
   private start = 0;
   private end = 0;
   private count = 0;
@@ -20,12 +21,12 @@ export class AscendingMap<Value extends object> {
     return this.count;
   }
 
-  /** What has the lowest number. */
+  /** The value with the lowest key. */
   get first(): Value | undefined {
     return this.count === 0 ? undefined : this.items[this.start];
   }
 
-  /** `number` is above all that were set since it was empty. */
+  /** `number` must exceed every key set since the map was last empty. */
   set(number: number, value: Value): void {
     assert(this.end === 0 || number > (this.numbers[this.end - 1] as number), 'numbers must ascend');
     this.numbers[this.end] = number;
@@ -38,7 +39,7 @@ export class AscendingMap<Value extends object> {
     return at < 0 ? undefined : this.items[at];
   }
 
-  /** Whether it was there. */
+  /** Returns whether the key was present. */
   delete(number: number): boolean {
     const at = this.placeOf(number);
     if (at < 0 || this.items[at] === undefined) return false;
@@ -49,7 +50,7 @@ export class AscendingMap<Value extends object> {
     return true;
   }
 
-  /** As they are now, in their order. */
+  /** A copy of the values in key order. */
   values(): Value[] {
     return this.items.slice(this.start, this.end).filter((item) => item !== undefined);
   }
@@ -61,7 +62,7 @@ export class AscendingMap<Value extends object> {
     this.count = 0;
   }
 
-  /** -1 for a number that has none. */
+  /** The slot of a key, or -1. */
   private placeOf(number: number): number {
     let low = this.start;
     let high = this.end;

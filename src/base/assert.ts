@@ -1,6 +1,5 @@
-// Assertions for what must hold if the code is right. A failure is a bug in kvorum, never bad input and
-// never a fault of the machine, so nothing catches it: the node stops rather than continue on a state
-// nobody understands.
+// Assertions of internal invariants. A failure is a bug in kvorum, never bad input or a machine fault, so
+// nothing catches it: the node stops rather than continue in an unknown state.
 
 /** A broken invariant of kvorum itself. Fatal by design; never retried. */
 export class AssertionError extends Error {
@@ -8,8 +7,8 @@ export class AssertionError extends Error {
 }
 
 /**
- * Throws `AssertionError` with `message` unless `condition` holds. Where that is asked for every request, a
- * message with numbers in it is given as a function: to put it together takes longer than most steps do.
+ * Throws `AssertionError` with `message` unless `condition` holds. On hot paths, pass an interpolated message
+ * as a function: formatting it costs more than most Raft steps.
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new AssertionError(typeof message === 'string' ? message : message());

@@ -1,13 +1,13 @@
-// Byte strings. Keys are arbitrary bytes ordered byte by byte. Inside the node a key is a `ByteString`: a
-// JavaScript string whose every code unit is one byte (0-255), because such strings hash fast in a Map and
-// compare with `<` in byte order. Text never becomes a ByteString by itself: it is encoded as UTF-8 first.
+// Byte helpers. Keys are arbitrary bytes in lexicographic order. Inside the node a key is a `ByteString`, a
+// JavaScript string with one byte (0-255) per code unit, because such strings hash quickly in a `Map` and `<`
+// compares them in byte order. Text must be encoded as UTF-8 before it becomes a `ByteString`.
 
 import { assert } from './assert.js';
 
 /** A string in which each code unit is one byte, 0 to 255. Compares in byte order with `<`. */
 export type ByteString = string;
 
-/** The global one is a getter, which is called at each use: 25 ns, Node 20. */
+/** The global `Buffer` is a getter that costs 25 ns per use on Node 20. */
 const { Buffer } = globalThis;
 const utf8Encoder = new TextEncoder();
 
@@ -33,14 +33,14 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 /**
- * Room for so many bytes, not cleared. Few bytes share their memory with others, which takes a tenth of the
- * time of memory of their own: for what does not stay long.
+ * Allocates uninitialized bytes. Small buffers come from Node's shared pool, which is ten times faster than a
+ * separate allocation. Use it only for short-lived data.
  */
 export function pooledBytes(length: number): Buffer {
   return Buffer.allocUnsafe(length);
 }
 
-/** The bytes in such room. */
+/** Copies the bytes into a buffer from `pooledBytes`. */
 export function pooledCopy(bytes: Uint8Array): Buffer {
   const copy = pooledBytes(bytes.length);
   copy.set(bytes);
@@ -64,7 +64,7 @@ export function prefixEnd(prefix: ByteString): ByteString | undefined {
   return undefined;
 }
 
-/** The position of the first of the sorted `keys` that is not below `key`; their number if there is none. */
+/** The index of the first of the sorted `keys` that is not below `key`, or `keys.length` if there is none. */
 export function lowerBound(keys: readonly ByteString[], key: ByteString): number {
   let low = 0;
   let high = keys.length;
@@ -76,7 +76,7 @@ export function lowerBound(keys: readonly ByteString[], key: ByteString): number
   return low;
 }
 
-/** All parts one after the other in one new array. */
+/** Concatenates the parts. A single part is returned without copying. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   return parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts);
 }
@@ -87,31 +87,31 @@ export function toHex(bytes: Uint8Array): string {
 }
 
 /**
- * The number of which these are the upper and the lower 32 bits. Without the multiplication where it changes
- * nothing: V8 gives each product with 2^32 an object of its own, however small it is.
+ * Combines the high and low 32 bits of a number. Skips the multiplication when `high` is 0, because V8 boxes
+ * every product with 2^32, however small.
  */
 export function joinWords(high: number, low: number): number {
   return high === 0 ? low : high * 0x1_0000_0000 + low;
 }
 
-/** As `readInt32BE` in a third of its time, of bytes that are known to be there. */
+/** Like `readInt32BE`, but three times faster because it has no bounds check. */
 export function signedWordAt(source: Uint8Array, at: number): number {
   const high = ((source[at] as number) << 8) | (source[at + 1] as number);
   const low = ((source[at + 2] as number) << 8) | (source[at + 3] as number);
   return (high << 16) | low;
 }
 
-/** The same without a sign. */
+/** Reads a big-endian u32 without a bounds check. */
 export function wordAt(source: Uint8Array, at: number): number {
   return signedWordAt(source, at) >>> 0;
 }
 
-/** Of two such words, the upper one first. */
+/** Reads a big-endian u64 without a bounds check. */
 export function numberAt(source: Uint8Array, at: number): number {
   return joinWords(wordAt(source, at), wordAt(source, at + 4));
 }
 
-/** The lower 32 bits of an integer, signed or not, big endian, into room that is known to be there. */
+/** Writes the low 32 bits of a signed or unsigned integer, big-endian, without a bounds check. */
 export function writeWord(target: Uint8Array, value: number, at: number): void {
   target[at] = value >> 24;
   target[at + 1] = value >> 16;
@@ -127,10 +127,10 @@ export function writeNumber(target: Buffer, value: number, offset: number): void
   writeWord(target, value | 0, offset + 4);
 }
 
-/** Up to this length a loop is done before a call of Node's own code has begun. */
+/** Up to this length a loop is faster than a call into Node's native code. */
 const shortBytesMax = 24;
 
-/** Into room that is known to be there. Returns where it ends. */
+/** Writes `text` without a bounds check. Returns the offset after it. */
 export function writeByteString(target: Buffer, at: number, text: ByteString): number {
   const { length } = text;
   if (length > shortBytesMax) return at + target.write(text, at, 'latin1');
@@ -138,13 +138,13 @@ export function writeByteString(target: Buffer, at: number, text: ByteString): n
   return at + length;
 }
 
-/** Whether the bytes from `at` on begin with the text. */
+/** Whether the bytes at offset `at` start with `text`. */
 export function hasByteString(source: Uint8Array, text: ByteString, at: number): boolean {
   for (let i = 0; i < text.length; i++) if (source[at + i] !== text.charCodeAt(i)) return false;
   return true;
 }
 
-/** Not in constant time: never for secrets. */
+/** Not constant-time: never use it for secrets. */
 export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, i) => byte === b[i]);
 }

@@ -1,31 +1,30 @@
-// Everything impure that a node touches, as interfaces. The real ones live in `storage`, `transport` and
-// `server`, the virtual ones in `sim`; the code between them is the same. No promise crosses this line:
-// work that takes time takes a callback, and the callback is never called before the call returns.
+// Interfaces for all side effects of a node: clock, timers, randomness, disk and network. The real
+// implementations are in `storage`, `transport` and `server`, and the virtual ones in `sim`, so both run the
+// same node code. No promise crosses this boundary: asynchronous calls take a callback, which never runs
+// before the call returns.
 
 import type { KvorumError } from './errors.js';
 
 /** A node's name in its cluster, for example `n1`. */
 export type NodeId = string;
 
-/** Milliseconds, also fractions of them. */
+/** Milliseconds, possibly fractional. */
 export type Millis = number;
 
 export interface Clock {
-  /** Monotonic milliseconds since an arbitrary start. Never goes back, stands for all timeouts. */
+  /** Monotonic milliseconds since an arbitrary start. All timeouts use this clock. */
   nowMs(): Millis;
-  /**
-   * Milliseconds since 1970 by the wall clock. May jump; only stored in entry headers and shown to people.
-   */
+  /** Wall-clock Unix milliseconds. May jump, so it is only stored in entry headers and displayed. */
   wallMs(): Millis;
 }
 
-/** A timer that was set; give it back to `clear`. */
+/** Identifies a timer for `clear`. */
 export type TimerHandle = unknown;
 
 export interface Timers {
   /** Calls `callback` once, after at least `delayMs` (0 .. 2^31-1). */
   set(delayMs: Millis, callback: () => void): TimerHandle;
-  /** Forgets a timer; one that has fired or been cleared is fine. */
+  /** Cancels a timer. Does nothing if it has already fired or been cleared. */
   clear(handle: TimerHandle): void;
   /** Calls `callback` soon, after the input that has already arrived has been delivered. */
   defer(callback: () => void): void;
@@ -33,21 +32,21 @@ export interface Timers {
 
 export interface NodeTimers extends Timers {
   /**
-   * Calls `callback` at the end of this turn: after what has arrived was handled, and before the node waits
-   * for more. What is asked for at the end of a turn is done in the same one, in the order of the calls; so
-   * work that goes on and on uses `defer`, which lets new input through.
+   * Calls `callback` at the end of this event-loop tick, after pending input is handled and before the node
+   * waits for more. Callbacks added during that phase run in the same tick, in order. Long-running work must
+   * therefore use `defer`, which lets new input through.
    */
   atTurnEnd(callback: () => void): void;
 }
 
-/** Unpredictable bytes: identities, nonces, the seed of a node's own generator. */
+/** A source of unpredictable bytes for ids, nonces and the seed of a node's PRNG. */
 export interface Entropy {
   bytes(length: number): Uint8Array;
 }
 
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Structured text output for people who operate a node. */
+/** Structured logging for operators. */
 export interface Logger {
   debug(fields: LogFields, message: string): void;
   info(fields: LogFields, message: string): void;
@@ -55,12 +54,10 @@ export interface Logger {
   error(fields: LogFields, message: string): void;
 }
 
-/**
- * Where a part tells what happens in it; who listens is not its matter, and must not change what it does.
- */
+/** Receives a component's events. It only observes, and must not affect the component's behavior. */
 export type Report<Event> = (event: Event) => void;
 
-/** Called once with `undefined`, or with what went wrong. */
+/** Called once, with the error or with `undefined` on success. */
 export type Done = (error: Error | undefined) => void;
 
 /**
@@ -69,15 +66,15 @@ export type Done = (error: Error | undefined) => void;
  */
 export interface DiskFile {
   readonly path: string;
-  /** The file's length now. */
+  /** The file's current length. */
   sizeSync(): number;
   /** Up to `length` bytes at `offset`; shorter only at the end of the file. */
   readSync(offset: number, length: number): Uint8Array;
-  /** As `readSync`, without holding up the loop. */
+  /** Like `readSync`, without blocking the event loop. */
   read(offset: number, length: number, done: (error: Error | undefined, bytes: Uint8Array) => void): void;
-  /** Writes all parts one after the other from `offset`; done without error means all bytes were written. */
+  /** Writes the parts consecutively from `offset`. Success means that every byte was written. */
   write(offset: number, parts: readonly Uint8Array[], done: Done): void;
-  /** As `write`, without giving up the loop: only while a node opens. */
+  /** Like `write`, but blocks the event loop. Use it only during startup. */
   writeSync(offset: number, bytes: Uint8Array): void;
   /** Makes the file's data, and a changed length, durable (fdatasync). */
   sync(done: Done): void;
@@ -85,12 +82,12 @@ export interface DiskFile {
   closeSync(): void;
 }
 
-/**
- * A folder of files. Paths are relative to the node's data folder, with `/`. All `…Sync` calls throw on
- * failure.
- */
+/** A node's data directory. Paths are relative to it and use `/`. All `…Sync` calls throw on failure. */
 export interface Disk {
-  /** Opens for reading and, unless `readOnly`, writing; with `create` an empty file that must not exist yet. */
+  /**
+   * Opens a file for reading and, unless `readOnly`, writing. `create` makes a new empty file and fails if it
+   * exists.
+   */
   openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile;
   /** As `openSync` with `create`, then fills it with `bytes` zeros and syncs data and length. */
   createZeroed(
@@ -99,31 +96,34 @@ export interface Disk {
     done: (error: Error | undefined, file: DiskFile | undefined) => void,
   ): void;
   existsSync(path: string): boolean;
-  /** The names in a folder, sorted; empty if there is no such folder. */
+  /** The sorted names in a directory; empty if it does not exist. */
   listSync(directory: string): string[];
   makeDirectorySync(directory: string): void;
   renameSync(from: string, to: string): void;
-  /** `mayFreeLater`: the name is gone at once, but the file's space need not be free at the return. */
+  /**
+   * With `mayFreeLater`, the name is removed immediately but the space may be reclaimed after the call
+   * returns.
+   */
   removeSync(path: string, options?: { mayFreeLater: boolean }): void;
-  /** Makes created, renamed and removed names in a folder durable (fsync of the folder). */
+  /** Fsyncs a directory, which makes creations, renames and removals in it durable. */
   syncDirectorySync(directory: string): void;
   syncDirectory(directory: string, done: Done): void;
   /** Bytes that can still be written to the file system. */
   freeBytes(done: (error: Error | undefined, bytes: number) => void): void;
 }
 
-/** One connection as the node sees it. Numbers are not used again within a process. */
+/** Identifies one connection. Ids are never reused within a process. */
 export type LinkId = number;
 
 /** Where a connection comes from. */
 export interface Origin {
-  /** What counts as one address. */
+  /** The key for per-address limits: an IPv4 address or an IPv6 /64 prefix. */
   readonly address: string;
-  /** This machine: not bounded by its address. */
+  /** A loopback connection, exempt from per-address limits. */
   readonly isLocal: boolean;
 }
 
-/** Who somebody is, by a certificate of the cluster. */
+/** The node or user that a certificate of the cluster identifies. */
 export interface Identity {
   /** The name of the cluster. */
   readonly cluster: string;
@@ -131,71 +131,65 @@ export interface Identity {
   readonly name: string;
 }
 
-/** More than this on its way over a link is a backlog: its end is told. */
+/** A link with more unsent bytes than this is backlogged, and the handler is notified when it drains. */
 export const linkBacklogBytes = 65_536;
 
-/**
- * What a node hears from its sockets. Calls come one after the other, never from inside a call to
- * `Network`.
- */
+/** Receives network events. Calls never overlap and are never made from inside a call to `Network`. */
 export interface NetworkHandler {
-  /** The link to `peerId` that this node keeps dialing is open. */
+  /** The outbound link to `peerId` has opened. */
   onPeerDialed(link: LinkId, peerId: NodeId): void;
-  /** A try to reach `peerId` was refused or timed out; the network tries again by itself. */
+  /** A dial to `peerId` was refused or timed out. The network retries by itself. */
   onPeerUnreachable(peerId: NodeId): void;
-  /** Some node opened a link to this one; who it is, its first message says. */
+  /** Another node opened a link to this one. Its first message identifies it. */
   onPeerAccepted(link: LinkId): void;
   onClientAccepted(link: LinkId): void;
   /**
-   * All that was sent over the link of a client has left, after it had been more than `linkBacklogBytes`.
-   * May come more often than that.
+   * A client link that held more than `linkBacklogBytes` has sent everything. May also be called without such
+   * a backlog.
    */
   onClientDrained(link: LinkId): void;
   onMessage(link: LinkId, message: Uint8Array): void;
-  /** The link is gone, by either side or by a fault. Not called for a link that this node closed itself. */
+  /** The remote side closed the link, or it failed. Not called for a link that this node closed. */
   onClosed(link: LinkId): void;
 }
 
-/** Message-oriented, ordered, unreliable-at-the-end connections, all owned by one handler. */
+/**
+ * Ordered, message-oriented connections with one shared handler. Messages in flight are lost when a link
+ * breaks.
+ */
 export interface Network {
-  /**
-   * Keeps one outbound link to the peer: dials, and dials again with back-off and jitter, until
-   * `stopDialing`.
-   */
+  /** Maintains one outbound link to the peer, redialing with backoff and jitter until `stopDialing`. */
   dial(peerId: NodeId, address: string): void;
   stopDialing(peerId: NodeId): void;
-  /**
-   * Sends one message; false when the link is gone or its buffer is over its limit, and the message is
-   * dropped.
-   */
+  /** Sends one message. Drops it and returns false if the link is closed or its buffer is full. */
   send(link: LinkId, message: Uint8Array): boolean;
-  /** Bytes accepted by `send` that have not left yet. 0 for a link that is gone. */
+  /** Bytes accepted by `send` but not yet sent; 0 for a closed link. */
   bufferedBytes(link: LinkId): number;
   /**
-   * The other side of an accepted link has said who it is, and gets a place of its own kind: before, it has
-   * one among strangers, of whom the oldest go when others come. Returns why there is no place for it.
+   * Gives an inbound link a client or member slot after its hello was accepted. Until then it counts as
+   * unauthenticated and may be evicted by newer connections. Returns an error if no slot is free.
    */
   admit(link: LinkId): KvorumError | undefined;
-  /** Where the link comes from; `undefined` when it is gone. */
+  /** The link's remote origin; `undefined` if it is closed. */
   originOf(link: LinkId): Origin | undefined;
   /**
-   * Who is at the other end, proved before anything was heard of it. `undefined`: it is gone, or the network
-   * asks nobody for a proof.
+   * The remote identity, verified before the first message was read. `undefined` if the link is closed or
+   * unauthenticated.
    */
   identityOf(link: LinkId): Identity | undefined;
   /**
-   * Takes no more from the other side until `resume`: so many bytes of the link wait with the node. What has
-   * arrived already may still come.
+   * Backpressure: stops reading from the link until `resume`. `waitingBytes` is how much of its input the
+   * node has queued. Messages already received may still be delivered.
    */
   pause(link: LinkId, waitingBytes: number): void;
   resume(link: LinkId): void;
-  /** Closes after what was sent has left; the other side may see `reason` (at most 120 bytes). */
+  /** Closes the link after flushing it. The remote side may see `reason` (at most 120 bytes). */
   close(link: LinkId, reason: string): void;
 }
 
 /**
- * What the loop, the core around it, the WAL and recovery may know of the outside. `Event`: what may be told
- * to it; nothing by a part that names none.
+ * The environment of the node's loop, the WAL and recovery. `Event` is the type of the events that a
+ * component reports; by default it reports none.
  */
 export interface NodeEnv<Event = never> {
   readonly clock: Clock;

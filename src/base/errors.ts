@@ -1,79 +1,88 @@
-// The one error type that reaches users, and the table of all its codes. Codes are a stable contract;
-// messages may change and are never parsed. A message names what was wrong, its limit or place, and what to
-// do about it.
+// `KvorumError`, the only error type that users see, and its codes. Codes are a stable contract. Messages may
+// change and are never parsed; each names the problem, the limit or location, and what to do.
 
 /**
- * Every code, with whether the same request can succeed later as it is (`retryable`).
- * A code sent by a newer server that is not in this table is kept as it came and is not retried.
+ * Every error code. `retryable` says whether the same request may succeed later. An unknown code from a newer
+ * server is passed through unchanged and is not retried.
  */
 export const errorCodes = {
-  /** No leader, no quorum or no connection before the deadline. */
+  /** The client found no reachable node, leader or quorum before the deadline. */
   UNAVAILABLE: { retryable: true },
-  /** The caller's `timeoutMs` passed. */
+  /**
+   * The call did not finish within `timeoutMs`. For a write, `outcome` says whether it may have been applied.
+   */
   TIMEOUT: { retryable: true },
-  /** The caller's signal aborted the call. */
+  /** The call was canceled through its `AbortSignal`. */
   ABORTED: { retryable: false },
-  /** The client was closed while the call was waiting, or before it began. */
+  /** The client was closed before or during the call. */
   CLOSED: { retryable: false },
-  /** The node has more requests waiting than its limit; what it refused for that was not done. */
+  /** The node reached its limit of queued requests and did not execute this one. Retry after a delay. */
   OVERLOADED: { retryable: true },
-  /** The node asked is not the leader. Followed inside the client. */
+  /** The node is not the leader. The client handles this by retrying on the leader. */
   NOT_LEADER: { retryable: true },
-  /** A condition (`ifRevision`, `ifAbsent`) did not hold. Nothing was changed. */
+  /** A condition (`ifRevision`, `ifAbsent`) failed. Nothing was changed. */
   CONFLICT: { retryable: false },
-  /** The argument is wrong: which one and why is in the message. */
+  /** An argument is invalid. The message names it and says why. */
   INVALID_ARGUMENT: { retryable: false },
-  /** What is stored does not fit the schema of its collection, or cannot be decoded. */
+  /** A stored value cannot be decoded or does not match its collection's schema. */
   INVALID_VALUE: { retryable: false },
-  /** Key, value, command or range over its limit; the message names the limit. */
+  /** A key, value, command or range exceeds its size limit. The message names the limit. */
   TOO_LARGE: { retryable: false },
-  /** The log or the disk is at its quota. Reads, deletes and replication go on. */
+  /** The log or the disk has reached its quota. Reads, deletes and replication still work. */
   NO_SPACE: { retryable: true },
-  /** The client's session is unknown or has expired, so whether the write ran before cannot be told. */
+  /**
+   * The client's session is unknown or has expired, so the cluster cannot determine whether the write was
+   * already applied.
+   */
   SESSION_EXPIRED: { retryable: false },
-  /** The sequence was acknowledged by the client earlier: a late duplicate. Never executed. */
+  /**
+   * The request is a late duplicate of a write that the client has already acknowledged. It is not executed.
+   */
   STALE: { retryable: false },
-  /** The cluster holds its limit of sessions, or a session its limit of open requests. */
+  /** The cluster has reached its limit of sessions, or the session its limit of outstanding requests. */
   SESSION_LIMIT: { retryable: true },
-  /** The lease has ended, or never was: what was written under it is deleted. */
+  /** The lease has expired, was revoked or was never granted. Any keys attached to it have been deleted. */
   LEASE_NOT_FOUND: { retryable: false },
-  /** The cluster holds its limit of leases, or a lease its limit of keys. */
+  /** The cluster has reached its limit of leases, or the lease its limit of keys. */
   LEASE_LIMIT: { retryable: true },
-  /** The lock that guards the write is not held any more by whoever sends it. Nothing was changed. */
+  /**
+   * The fencing check failed: the caller no longer holds the lock that guards the write. Nothing was changed.
+   */
   GUARD_FAILED: { retryable: false },
-  /** The function of `withLock` returned, but the lock had been lost while it ran. */
+  /** The function passed to `withLock` returned, but the lock was lost while it ran. */
   LOCK_LOST: { retryable: false },
   /**
-   * The session or the lease belongs to somebody else, or the nodes let this client in no more. Nothing was
-   * changed now.
+   * The session or lease belongs to another user, or the nodes no longer accept this client. This attempt
+   * changed nothing.
    */
   DENIED: { retryable: false },
-  /** The revision asked for was compacted: history is kept from a later one on, which the message names. */
+  /** The requested revision has been compacted. The message names the oldest revision still available. */
   COMPACTED: { retryable: false },
   /**
-   * The transaction took effect, but what its steps gave is not known any more: history was compacted since.
+   * The transaction was applied, but its results are no longer available because history has since been
+   * compacted.
    */
   RESULT_GONE: { retryable: false },
-  /** The revision asked for is above the newest one. */
+  /** The requested revision is newer than the current revision. */
   FUTURE_REVISION: { retryable: false },
-  /** Bytes that are not of the protocol, or of a version this node does not speak. */
+  /** The other side sent a malformed message or uses an unsupported protocol version. */
   PROTOCOL: { retryable: false },
-  /** The cluster's format level does not know this yet; the message names the command that raises it. */
+  /** The feature needs a higher cluster format level. The message names the upgrade command. */
   UNSUPPORTED: { retryable: false },
   /**
-   * Data, an entry or a snapshot of a format level above this software's. Not damage: nothing is repaired,
-   * newer software reads it.
+   * Stored data, a log entry or a snapshot has a newer format level than this version supports. It is not
+   * corrupt and is not repaired: upgrade kvorum to read it.
    */
   FORMAT: { retryable: false },
-  /** Another cluster, another node or other data than expected. */
+  /** The cluster, node or data directory is not the expected one. */
   IDENTITY: { retryable: false },
-  /** A file of kvorum's is damaged or of a newer format; the message names file and offset. */
+  /** A kvorum file is corrupt or has a newer format. The message names the file and offset. */
   CORRUPT: { retryable: false },
-  /** What this node holds contradicts what a majority of the members agrees on; it answers nothing more. */
+  /** This node's state has diverged from that of the majority, so it no longer serves requests. */
   DIVERGED: { retryable: false },
-  /** The operating system refused a file operation; the message names file, offset and errno. */
+  /** A file operation failed. The message names the file, offset and errno. */
   DISK: { retryable: false },
-  /** The configuration file, a flag or an environment variable is wrong. */
+  /** The configuration file, a flag or an environment variable is invalid. */
   CONFIG: { retryable: false },
   /** A bug in kvorum. */
   INTERNAL: { retryable: false },
@@ -82,8 +91,8 @@ export const errorCodes = {
 export type ErrorCode = keyof typeof errorCodes;
 
 /**
- * What is known about the effect of the request that failed: `none`, it had none; `unknown`, it may have
- * had; `applied`, it had, and only what was to be told of it is missing.
+ * The effect of a failed request. `none`: it had no effect. `unknown`: it may have been applied. `applied`:
+ * it was applied, but its result is unavailable.
  */
 export type Outcome = 'none' | 'unknown' | 'applied';
 
@@ -96,23 +105,23 @@ export interface KvorumErrorOptions {
 const brand = Symbol.for('kvorum.error');
 
 /**
- * The error of every public call. Test it with `KvorumError.is`, which also works across copies of the
- * package.
+ * The error thrown by every public call. Check for it with `KvorumError.is`, which also works across copies
+ * of the package.
  */
 export class KvorumError extends Error {
   override readonly name: string = 'KvorumError';
   readonly code: ErrorCode;
   /**
-   * Whether making the same call again can succeed and cannot do harm. Only with outcome `none`: a new call
-   * is a new request, and may undo what others wrote after the first one took effect.
+   * Whether a retry may succeed and is safe. True only with outcome `none`: a retry is a new request, so if
+   * the first one was applied, it could overwrite later writes by other clients.
    */
   readonly retryable: boolean;
   /**
-   * `none`: the request had no effect. `unknown`: it may have taken effect. `applied`: it has. Reads are
-   * always `none`.
+   * `none`: the request had no effect. `unknown`: it may have been applied. `applied`: it was applied. Always
+   * `none` for reads.
    */
   readonly outcome: Outcome;
-  /** Facts for programs: limits, offsets, the field's path. */
+  /** Machine-readable details, such as limits, offsets or a field's path. */
   readonly details: Readonly<Record<string, unknown>>;
 
   constructor(code: ErrorCode, message: string, options: KvorumErrorOptions = {}) {
@@ -122,11 +131,11 @@ export class KvorumError extends Error {
     this.retryable = errorCodes[code].retryable && this.outcome === 'none';
     this.details = options.details ?? {};
     Object.defineProperty(this, brand, { value: true });
-    // A copy by spreading has it too.
+    // An enumerable message survives `{ ...error }`.
     Object.defineProperty(this, 'message', { enumerable: true });
   }
 
-  /** What matters of it, for `JSON.stringify`. */
+  /** The error's fields as a plain object, for `JSON.stringify`. */
   toJSON(): Record<string, unknown> {
     const { name, code, message, outcome, retryable, details, cause } = this;
     const reason = cause instanceof Error ? cause.message : cause;
@@ -148,7 +157,7 @@ export class KvorumError extends Error {
   }
 }
 
-/** Whether `code` is one of the table's. */
+/** Whether `code` is a key of `errorCodes`. */
 export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(errorCodes, code);
 }

@@ -1,10 +1,9 @@
-// A 64-bit non-cryptographic hash in pure JavaScript (two 32-bit lanes of MurmurHash3's mixing), for
-// comparing the states of replicas and for the simulator's trace. It detects divergence by accident, not an
-// attacker.
+// A 64-bit non-cryptographic hash in pure JavaScript (two 32-bit lanes of MurmurHash3's mixing), used to
+// compare replica states and simulator traces. It detects accidental divergence, not tampering.
 
 /**
- * Whole words of what is hashed go through here where the processor has them the right way round: to read one
- * of them takes half the time of putting it together out of bytes.
+ * On little-endian CPUs the input is copied here and read as 32-bit words, which is twice as fast as
+ * assembling them from bytes.
  */
 const words = new Int32Array(1_024);
 const wordBytes = new Uint8Array(words.buffer);
@@ -28,8 +27,8 @@ export class Hash64 {
   }
 
   /**
-   * Adds the bytes from `start` to `end` and their count, so that neighbouring fields cannot run into each
-   * other.
+   * Adds the bytes from `start` to `end`, and their count so that the boundaries between fields affect the
+   * hash.
    */
   bytes(bytes: Uint8Array, start = 0, end: number = bytes.length): this {
     const length = end - start;
@@ -72,20 +71,24 @@ export class Hash64 {
     return [high >>> 0, low >>> 0];
   }
 
-  /** The same as signed words: V8 keeps them in place, half of the unsigned ones in objects of their own. */
+  /**
+   * The hash as two signed words. V8 stores these unboxed, whereas half of all unsigned words need a heap
+   * number.
+   */
   signedWords(): [high: number, low: number] {
     const high = finish(this.high ^ this.length);
     const low = finish(this.low ^ high);
     return [finish(high ^ low), low];
   }
 
-  /** The low one of them alone. */
+  /** Only the low word of `signedWords`. */
   lowWord(): number {
     return finish(this.low ^ finish(this.high ^ this.length));
   }
 
   private addWordsByByte(bytes: Uint8Array, start: number, end: number): void {
-    // In variables for the length of the loop: every value that is read goes through one of these two.
+    // The lanes stay in locals during the loop, which is hot: every value read passes through this loop or
+    // the one in `addWordsByCopy`.
     let { high, low } = this;
     for (let i = start; i < end; i += 4) {
       const word =
@@ -140,7 +143,7 @@ function mixLow(low: number, word: number): number {
   return (timesFive((mixed << 11) | (mixed >>> 21)) + 0x38495ab5) | 0;
 }
 
-/** Not by a multiplication, which takes longer, and for which the next word has to wait. */
+/** A shift and an add have lower latency than a multiplication, and the next word depends on the result. */
 function timesFive(word: number): number {
   return ((word << 2) + word) | 0;
 }

@@ -1,6 +1,5 @@
-// The only source of randomness in the pure parts and in the simulator: xoshiro128** with its state in the
-// object, so that a seed decides everything. Not for secrets: session ids and nonces of a real node come
-// from `Entropy`.
+// A seeded PRNG (xoshiro128**), the only source of randomness in the pure modules and the simulator, so a
+// seed determines a whole run. Not for secrets: a real node takes session ids and nonces from `Entropy`.
 
 export class Prng {
   private a: number;

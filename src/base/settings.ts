@@ -1,5 +1,5 @@
-// Numbers that somebody sets: each is declared once, with its default, its bounds and its words; the type of
-// the values, the defaults, the check and the fields of files follow from that. All are whole numbers.
+// Declarative integer settings. Each is declared once with its default, bounds and description; value types,
+// defaults, validation and configuration file fields are derived from that.
 
 import { KvorumError } from './errors.js';
 
@@ -9,18 +9,18 @@ export const gibibyte = 1_073_741_824;
 
 export interface Setting {
   readonly default: number;
-  /** Least and largest value, both allowed. */
+  /** `min` and `max` are inclusive. */
   readonly min: number;
   readonly max: number;
-  /** Of the number; also for the reader of a table of all settings. */
+  /** Also shown in the generated settings table. */
   readonly unit: 'ms' | 'bytes' | 'count';
-  /** What it is for, to stand in a table. */
+  /** The description in the generated settings table. */
   readonly words: string;
 }
 
 export type Settings = Readonly<Record<string, Setting>>;
 
-/** One number for each of the settings. */
+/** A value for each setting. */
 export type ValuesOf<S extends Settings> = { readonly [Name in keyof S]: number };
 
 export function defaultsOf<S extends Settings>(settings: S): ValuesOf<S> {
@@ -29,8 +29,8 @@ export function defaultsOf<S extends Settings>(settings: S): ValuesOf<S> {
 }
 
 /**
- * Throws `CONFIG` for the first value that is not a whole number within its bounds; the message calls it
- * `group` and its name.
+ * Throws `CONFIG` for the first value that is not an integer within its bounds. The message prefixes the
+ * setting's name with `group`.
  */
 export function checkSettings<S extends Settings>(group: string, values: ValuesOf<S>, settings: S): void {
   for (const [name, { min, max }] of Object.entries(settings)) {

@@ -1,5 +1,5 @@
-// The largest term that anybody carries on. Terms grow by one with an election, so nothing but a wrong bit or
-// a liar comes near the end of the numbers; what is above this is followed by nobody, so that enough numbers
-// are left for every election to come.
+// The highest Raft term that a node accepts. Terms grow by one per election, so only a bit flip or a
+// malicious peer gets near the end of the integer range. Rejecting higher terms leaves enough numbers for all
+// future elections.
 
 export const termMax: number = Number.MAX_SAFE_INTEGER - 2 ** 32;

@@ -1,16 +1,17 @@
-// Text that came from outside: of files, whatever editor saved them, and on its way to a terminal.
+// Handles untrusted text: decodes files in the encodings that editors use, and escapes characters that are
+// unsafe on a terminal.
 
 /**
- * Characters that are not to be printed as they are, for a class of a regular expression: the control
- * characters C0 and C1, what turns the direction of the line around it, and the byte order mark.
+ * The contents of a regex character class of characters that must be escaped when printed: C0 and C1
+ * controls, bidirectional controls and the byte order mark.
  */
 export const hiddenCharacters =
   '\\u0000-\\u001f\\u007f-\\u009f\\u061c\\u200e\\u200f\\u2028-\\u202e\\u2066-\\u2069\\ufeff';
 
-/** Line feeds stay: in JSON they only stand between documents. */
+/** Line feeds are kept: in JSON output they never occur inside a string. */
 const hiddenInJson = new RegExp(`(?!\\n)[${hiddenCharacters}]`, 'g');
 
-/** Documents of JSON without the control characters that JSON itself allows. They mean the same. */
+/** Escapes the hidden characters that JSON allows in strings. The result parses to the same values. */
 export function visibleJson(json: string): string {
   return json.replace(
     hiddenInJson,
@@ -19,8 +20,8 @@ export function visibleJson(json: string): string {
 }
 
 /**
- * The text of a file in UTF-8 or UTF-16, with or without a byte order mark. Throws an `Error` whose message
- * goes behind the name of the file.
+ * Decodes a UTF-8 or UTF-16 file, with or without a byte order mark. Throws an `Error` whose message is meant
+ * to follow the file name.
  */
 export function decodeFileText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
@@ -31,7 +32,7 @@ export function decodeFileText(bytes: Uint8Array): string {
   }
 }
 
-/** By the byte order mark, which Windows likes to write, or by the zero byte beside the first character. */
+/** Detects UTF-16 by its byte order mark, common on Windows, or by a zero byte in the first character. */
 function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';

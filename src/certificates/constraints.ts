@@ -7,7 +7,7 @@ import { elementsOf, objectId, tags, type Element } from './der.js';
 import { addressOf } from './hosts.js';
 import { extensionIds, extensionOf, extensionsOf, nameTags, oneLine, purposes } from './x509.js';
 
-/** A side of a TLS connection. */
+/** The role of a certificate in a TLS connection: client or server. */
 export type Purpose = keyof typeof purposes;
 
 const nameConstraintsId = '2.5.29.30';

@@ -1,6 +1,6 @@
-// The certificate, key and trusted CAs of one side of a connection: read from PEM texts, validated as a whole,
-// and rewritten in the order and form that OpenSSL needs. The key is given to TLS only, and printing the
-// object does not show it.
+// The certificate, key and trusted CAs of one side of a connection. They are read from PEM, validated
+// together, and rewritten in the order and form that OpenSSL needs. The key is only passed to TLS and does
+// not appear when the object is printed.
 
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
@@ -15,10 +15,13 @@ export type { NamedText };
 export interface CredentialTexts {
   /** One or more trusted CAs, roots or intermediates. */
   readonly ca: NamedText;
-  /** The own certificate and its intermediate CAs, in any order. With `key`, or neither. */
+  /**
+   * This side's certificate and its intermediate CAs, in any order. Give it together with `key`, or omit
+   * both.
+   */
   readonly certificate?: NamedText | undefined;
   readonly key?: NamedText | undefined;
-  /** Of the key, when it is encrypted. */
+  /** The passphrase of an encrypted key. */
   readonly passphrase?: string | undefined;
 }
 
@@ -28,7 +31,7 @@ export interface CredentialTexts {
  */
 export const startupEarlyMs = 60_000;
 
-/** As node:tls takes it. */
+/** Options in the form that node:tls takes. */
 export interface TlsMaterial {
   readonly ca: string;
   readonly cert?: string;
@@ -44,7 +47,7 @@ export class Credentials {
   readonly authorities: readonly X509Certificate[];
   /** Whether an intermediate CA is trusted without its root. */
   readonly hasIntermediateAnchor: boolean;
-  /** Of the own certificate, as it is presented. */
+  /** The chain of this side's certificate, as presented in handshakes. */
   readonly chain: Chain | undefined;
   readonly #ca: string;
   readonly #key: KeyObject | undefined;
@@ -80,17 +83,20 @@ export class Credentials {
     this.chain = { ...chain, presented: certificatesToPresent(chain, nowMs) };
   }
 
-  /** The own certificate. */
+  /** This side's certificate. */
   get certificate(): X509Certificate | undefined {
     return this.chain?.leaf;
   }
 
-  /** When the own certificate ends, milliseconds since 1970. */
+  /** When this side's certificate expires, in Unix milliseconds. */
   get expiresAtMs(): number | undefined {
     return this.certificate === undefined ? undefined : expiryMsOf(this.certificate);
   }
 
-  /** Throws `CONFIG` if peers would reject the own certificate, read from `source`, on one of these sides. */
+  /**
+   * Throws `CONFIG` if peers would reject this side's certificate, read from `source`, for one of the
+   * `needed` purposes.
+   */
   checkUsableAs(needed: readonly Purpose[], source: string): void {
     const fault = findConstraintFault(this.chain?.path ?? [], needed);
     if (fault !== undefined) throw new KvorumError('CONFIG', `${source}: ${fault}`);
@@ -220,7 +226,7 @@ function untrustedError(
   } else if (signer !== undefined) {
     cause = ', and its authority key identifier names another certificate of that CA: reissue it';
   } else if (namesakes.length > 0) {
-    // Each kvorum cert init and rotate makes one of the same name.
+    // `kvorum cert init` and `kvorum cert rotate` give every CA of a cluster the same name.
     cause = ', another one of the same name: kvorum cert show tells them apart';
   } else if (isSelfIssued(top)) {
     cause = top === leaf ? ': it is self-signed' : `: add that root to ${caSource} to trust it`;

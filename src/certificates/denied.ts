@@ -8,7 +8,7 @@ import type { NamedText } from './pem.js';
 export interface DenyList {
   /** As `IdentityRules` takes them. */
   readonly entries: Set<string>;
-  /** What is wrong with the first line that is not valid. */
+  /** The problem with the first invalid line. */
   readonly fault: string | undefined;
 }
 

@@ -1,5 +1,5 @@
-// ASN.1 in DER (X.690), as much of it as a certificate takes: elements written, and read again. What is read
-// may come from anybody: nothing is looked at beyond its own length.
+// A minimal ASN.1 DER (X.690) encoder and parser for certificates. Input is untrusted: the parser never reads
+// beyond an element's length.
 
 import { KvorumError } from '../base/errors.js';
 
@@ -19,7 +19,7 @@ export const tags = {
 export interface Element {
   readonly tag: number;
   readonly content: Uint8Array;
-  /** All of it, with its tag and length. */
+  /** The whole element, including its tag and length. */
   readonly bytes: Uint8Array;
 }
 
@@ -32,12 +32,12 @@ export function sequence(...parts: readonly Uint8Array[]): Uint8Array {
   return element(tags.sequence, ...parts);
 }
 
-/** Whole bytes: all bits count. */
+/** A bit string with no unused bits. */
 export function bitString(bytes: Uint8Array): Uint8Array {
   return element(tags.bitString, Buffer.of(0), bytes);
 }
 
-/** From its dotted form. */
+/** Encodes an OID given in dotted notation. */
 export function objectId(dotted: string): Uint8Array {
   const [first = 0, second = 0, ...others] = dotted.split('.').map(Number);
   const bytes = [40 * first + second];
@@ -49,7 +49,7 @@ export function objectId(dotted: string): Uint8Array {
   return element(tags.objectId, Buffer.from(bytes));
 }
 
-/** All elements that follow each other in `bytes`. Throws `IDENTITY` where one goes beyond the end. */
+/** Parses the consecutive elements in `bytes`. Throws `IDENTITY` if one is truncated. */
 export function elementsOf(bytes: Uint8Array): Element[] {
   const elements: Element[] = [];
   for (let start = 0; start < bytes.length;) {
@@ -70,14 +70,13 @@ function encodeLength(length: number): Uint8Array {
   return Buffer.of(0x80 | digits.length, ...digits);
 }
 
-/** The length that stands at `at`, and where its content begins. */
+/** Parses the length at offset `at`. `from` is where the content starts. */
 function readLength(bytes: Uint8Array, at: number): { readonly from: number; readonly length: number } {
   const first = bytes[at];
   if (first === undefined) throw broken();
   if (first < 0x80) return { from: at + 1, length: first };
   const count = first & 0x7f;
-  // No certificate has elements of 16 MiB. 0 stands for an element without a length, which DER does not
-  // allow.
+  // No certificate has an element of 16 MiB. A count of 0 means indefinite length, which DER forbids.
   if (count === 0 || count > 3) throw broken();
   let length = 0;
   for (let i = 1; i <= count; i++) length = length * 256 + (bytes[at + i] ?? NaN);

@@ -1,20 +1,20 @@
-// What is called what in a folder of certificates. `kvorum cert` writes these files, and nodes read them.
+// File names in a certificate directory. `kvorum cert` writes these files, and nodes read them.
 
 import { join } from 'node:path';
 import type { Identity } from '../base/env.js';
 
-/** Beside the cluster file, unless that or a flag names another one. */
+/** Relative to the cluster file, unless that file or a flag names another directory. */
 export const defaultFolder = 'certs';
 
-/** What is not of one node or user. */
+/** The files shared by all nodes and users. */
 export interface CommonFiles {
-  /** One or more authorities: who is trusted. */
+  /** The trusted CA certificates. */
   readonly authorities: string;
-  /** Of the one that signs. */
+  /** The private key of the signing CA. */
   readonly authorityKey: string;
-  /** Of the one that signs next, while the authority is replaced. */
+  /** The private key of the next CA during a rotation. */
   readonly nextKey: string;
-  /** Who is not trusted any more (denied.ts). */
+  /** The deny list (denied.ts). */
   readonly denied: string;
 }
 
@@ -27,7 +27,7 @@ export function commonFiles(folder: string): CommonFiles {
   };
 }
 
-/** Of one node or user. */
+/** The files of one node or user. */
 export interface OwnFiles {
   readonly key: string;
   readonly certificate: string;

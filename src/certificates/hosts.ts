@@ -1,28 +1,31 @@
-// The hosts that a certificate names: names of DNS and IP addresses, as text and as the bytes of a
-// certificate. One host has one text here, however it was written.
+// Normalizes the DNS names and IP addresses in a certificate, and converts them to and from bytes. Each host
+// has one canonical spelling.
 
 import { isIP } from 'node:net';
 
-/** Of one certificate. */
+/** The limit per certificate. */
 export const hostsMax = 100;
 
 export const hostRule = 'a host name (letters, digits, "-", "_" and dots) or an IP address, without a port';
 
 const label = '(?!-)[a-z0-9_-]{1,63}(?<!-)';
-/** A last part of digits alone is a broken IP address, and no name. */
+/** An all-digit last label indicates a malformed IP address, not a name. */
 const namePattern = new RegExp(`^(?=.{1,253}$)(?:${label}\\.)*(?!\\d+$)${label}$`);
 
-/** In lower case, without a dot at its end, IPv6 in its short form. `undefined` for what is no host. */
+/**
+ * The canonical form of a host: lower case, no trailing dot, IPv6 compressed. `undefined` if the text is not
+ * a host.
+ */
 export function hostOf(text: string): string | undefined {
   const kind = isIP(text);
   if (kind === 4) return text;
-  // No certificate has the zone of an address.
+  // Certificates cannot hold an IPv6 zone id.
   if (kind === 6) return shortIpv6(text.replace(/%.*$/, ''));
   const name = text.toLowerCase().replace(/\.$/, '');
   return namePattern.test(name) ? name : undefined;
 }
 
-/** Of an IP address: 4 or 16 bytes. */
+/** The 4 or 16 bytes of an IP address. */
 export function bytesOfAddress(address: string): Uint8Array {
   if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number));
   const [before = [], after = []] = shortIpv6(address)
@@ -33,7 +36,7 @@ export function bytesOfAddress(address: string): Uint8Array {
   return Buffer.from(groups.flatMap((group) => [group >>> 8, group & 0xff]));
 }
 
-/** `undefined` for bytes that are no address. */
+/** Formats an IP address; `undefined` unless there are 4 or 16 bytes. */
 export function addressOf(bytes: Uint8Array): string | undefined {
   if (bytes.length === 4) return bytes.join('.');
   return bytes.length === 16
@@ -45,7 +48,7 @@ export function addressOf(bytes: Uint8Array): string | undefined {
     : undefined;
 }
 
-/** As a URL has it: no dots, and the longest row of zeros left out. */
+/** The form used in URLs: no dotted IPv4 part, and the longest run of zeros compressed. */
 function shortIpv6(address: string): string {
   return new URL(`http://[${address}]`).hostname.slice(1, -1);
 }

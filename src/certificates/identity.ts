@@ -1,5 +1,5 @@
-// Who a certificate speaks for: `kvorum://<cluster>/node/<id>` or `kvorum://<cluster>/user/<name>`, one URI
-// among its subject alternative names.
+// The identity in a certificate: one URI among its subject alternative names, either
+// `kvorum://<cluster>/node/<id>` or `kvorum://<cluster>/user/<name>`.
 
 import type { Identity } from '../base/env.js';
 
@@ -10,7 +10,7 @@ const name = `[A-Za-z0-9][A-Za-z0-9._-]{0,${nameLengthMax - 1}}`;
 const namePattern = new RegExp(`^${name}$`);
 const pathPattern = new RegExp(`^(node|user)/(${name})$`);
 
-/** What clusters and users may be called, to follow "must be". Ids of nodes are a part of that. */
+/** The rule for cluster and user names, worded to follow "must be". Node ids satisfy it too. */
 export const nameRule = '1 to 64 letters, digits, ".", "_" or "-", the first one a letter or a digit';
 
 export function isName(text: string): boolean {
@@ -22,8 +22,9 @@ export function uriOf({ cluster, kind, name: own }: Identity): string {
 }
 
 /**
- * Whether a certificate of a node of this name is that of a member. Who joined after another one of its name
- * has eight digits of its folder behind it, and less of the name where that would be too long.
+ * Whether a node certificate for `nodeName` is valid for the member `memberId`. A member that reuses an
+ * earlier member's name has eight digits of its instance id as a suffix, with the name truncated if
+ * necessary.
  */
 export function isNameOf(nodeName: string, memberId: string): boolean {
   if (nodeName === memberId) return true;
@@ -32,14 +33,14 @@ export function isNameOf(nodeName: string, memberId: string): boolean {
   return nodeName === kept || (memberId.length === nameLengthMax && nodeName.startsWith(kept));
 }
 
-/** `undefined` for what is no such URI, exactly as it is written. */
+/** Parses an identity URI without normalizing it; `undefined` if it is not one. */
 export function identityOfUri(uri: string): Identity | undefined {
   const [cluster = '', ...path] = uri.slice(identityScheme.length).split('/');
   if (!uri.startsWith(identityScheme) || !isName(cluster)) return undefined;
   return identityAt(cluster, path.join('/'));
 }
 
-/** From `node/<id>` or `user/<name>`. */
+/** Parses `node/<id>` or `user/<name>`. */
 export function identityAt(cluster: string, path: string): Identity | undefined {
   const [, kind, own] = pathPattern.exec(path) ?? [];
   if (kind === undefined || own === undefined) return undefined;

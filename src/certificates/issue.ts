@@ -1,5 +1,5 @@
-// Makes certificates: that of a cluster's authority, and those that it signs for nodes and users. Keys are of
-// the curve P-256. What is made here must pass `openssl verify -x509_strict`.
+// Issues certificates: a cluster's CA, and the node and user certificates that it signs. Keys use the P-256
+// curve. Every certificate must pass `openssl verify -x509_strict`.
 
 import {
   createHash,
@@ -23,16 +23,16 @@ export interface Validity {
   readonly toMs: number;
 }
 
-/** Who signs. */
+/** A CA that can sign. */
 export interface Authority {
   readonly certificate: X509Certificate;
   readonly key: KeyObject;
 }
 
-/** Whom a certificate is for. */
+/** The node or user that a certificate is issued to. */
 export interface Subject {
   readonly identity: Identity;
-  /** Of a node: names and IP addresses at which clients reach it. */
+  /** For a node: the DNS names and IP addresses at which clients reach it. */
   readonly hosts: readonly string[];
   readonly publicKey: KeyObject;
 }
@@ -41,14 +41,14 @@ export interface Leaf extends Subject {
   readonly validity: Validity;
 }
 
-/** RFC 5280, appendix A. Names are for people: what counts is the URI. */
+/** The bound in RFC 5280, appendix A. Truncating is safe because only the URI determines the identity. */
 const nameCharactersMax = 64;
 const ecdsaWithSha256 = sequence(objectId('1.2.840.10045.4.3.2'));
 const commonName = objectId('2.5.4.3');
 const organization = objectId('2.5.4.10');
-/** Of the key, in what a certificate says of its issuer. */
+/** The tag of `keyIdentifier` in the authority key identifier extension. */
 const keyIdTag = 0x80;
-/** Bits of the key usage, with how many of the last byte do not count. */
+/** Key usage bit strings. The first byte counts the unused bits. */
 const signsCertificates = element(tags.bitString, Buffer.of(1, 0x06));
 const signsHandshakes = element(tags.bitString, Buffer.of(7, 0x80));
 
@@ -56,15 +56,12 @@ export function makeKey(): KeyObject {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
 }
 
-/**
- * The certificate of a new authority for a cluster, signed by itself. PEM. Throws `CONFIG` for a key that is
- * no EC key.
- */
+/** Creates a cluster's self-signed CA certificate in PEM. Throws `CONFIG` unless the key is an EC key. */
 export function makeAuthority(cluster: string, key: KeyObject, validity: Validity): string {
   const name = nameOf(cluster, 'authority');
   const keyId = keyIdOf(createPublicKey(key));
   const extensions = [
-    // No further authority below it.
+    // Path length 0: no intermediate CAs.
     extension(extensionIds.basicConstraints, sequence(yes, element(tags.integer, Buffer.of(0))), true),
     extension(extensionIds.keyUsage, signsCertificates, true),
     extension(extensionIds.subjectKeyId, element(tags.octetString, keyId)),
@@ -73,15 +70,15 @@ export function makeAuthority(cluster: string, key: KeyObject, validity: Validit
   return signed(key, { issuer: name, subject: name, publicKey: createPublicKey(key), validity, extensions });
 }
 
-/** The cluster that an authority was made for here; `undefined` for one of others. */
+/** The cluster name in a CA created by kvorum; `undefined` for an external CA. */
 export function clusterOf(authority: X509Certificate): string | undefined {
   const [, cluster = ''] = /^O=kvorum (.+)\nCN=authority$/.exec(authority.subject) ?? [];
   if (!isName(cluster)) return undefined;
-  // Its text could be that of another name.
+  // Compare the bytes, because different subjects can have the same text form.
   return Buffer.from(nameOf(cluster, 'authority')).equals(subjectBytesOf(authority)) ? cluster : undefined;
 }
 
-/** PEM. Throws `CONFIG` for an authority whose key is of another kind. */
+/** Issues a leaf certificate in PEM. Throws `CONFIG` unless the CA has an EC key. */
 export function issue({ certificate, key }: Authority, leaf: Leaf): string {
   const { identity, hosts, publicKey, validity } = leaf;
   const isNode = identity.kind === 'node';
@@ -118,7 +115,7 @@ function signed(key: KeyObject, { issuer, subject, publicKey, validity, extensio
     throw new KvorumError('CONFIG', `${fact}: sign with the tools of that authority`);
   }
   const serial = randomBytes(16);
-  // Positive, and of the same length always.
+  // Makes the serial number positive and of fixed length.
   serial[0] = ((serial[0] as number) & 0x3f) | 0x40;
   const version3 = element(fieldTags.version, element(tags.integer, Buffer.of(2)));
   const content = sequence(

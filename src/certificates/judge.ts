@@ -1,6 +1,6 @@
-// Judges the certificate of whoever is at the other end, after OpenSSL has checked its signatures, times and
-// purpose: whom it speaks for, and whether that is still wanted. Must accept nobody whom it cannot name, and
-// must read names from the bytes of the certificate, never from their text.
+// Verifies a peer's certificate after OpenSSL has checked its signatures, dates and purpose: extracts its
+// identity and applies the key rules and the deny list. A certificate without an unambiguous identity is
+// rejected. Names are read from the DER bytes, never from their text form.
 
 import { createHash, type KeyObject, type X509Certificate } from 'node:crypto';
 import type { Identity } from '../base/env.js';
@@ -13,22 +13,22 @@ import { isSelfIssued, oneLine, subjectNamesOf } from './x509.js';
 export interface IdentityRules {
   /** The name of the cluster. */
   readonly cluster: string;
-  /** Of certificates without a URI of ours: `node/<id>` or `user/<name>` by DNS name, in lower case. */
+  /** Maps lower-case DNS names to `node/<id>` or `user/<name>`, for certificates without a kvorum URI. */
   readonly names: ReadonlyMap<string, string>;
-  /** Not trusted any more: URIs, and SHA-256 fingerprints of certificates and of keys. */
+  /** The deny list: URIs, and SHA-256 fingerprints of certificates and keys. */
   readonly denied: ReadonlySet<string>;
 }
 
-/** With the leaf and the root. */
+/** Includes the leaf and the root. */
 const chainLengthMax = 5;
 const rsaBitsMin = 2_048;
 const curves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1']);
 const describedCharactersMax = 120;
 
 /**
- * Whom the certificate speaks for. `chain` must include the trusted CAs wherever `rules` deny anything; the
- * default has only what the peer presented. Throws `IDENTITY`, or `DENIED` where the deny list has the
- * certificate or one of its CAs, with subject, issuer, expiry and the rule that failed.
+ * Returns the certificate's identity. If `rules` deny anything, `chain` must include the trusted CAs; the
+ * default has only what the peer presented. Throws `IDENTITY`, or `DENIED` if the certificate or one of its
+ * CAs is on the deny list. The error names the failed rule, the subject, the issuer and the expiry.
  */
 export function judge(
   leaf: X509Certificate,
@@ -37,7 +37,7 @@ export function judge(
 ): Identity {
   const refuse = (rule: string): KvorumError => refusalOf(leaf, rule);
   const deny = (what: string): KvorumError => refusalOf(leaf, `${what} is denied`, 'DENIED');
-  // The root need not be known, and counts all the same.
+  // The root counts even if it is not known here.
   const isComplete = chain.isTrusted || chain.path.some(isSelfIssued);
   if (chain.path.length + (isComplete ? 0 : 1) > chainLengthMax) {
     throw refuse(`its chain is longer than ${chainLengthMax}`);
@@ -73,7 +73,7 @@ function isUnsentRoot(authority: X509Certificate, { presented }: Chain): boolean
 
 const untrusted = 'its authority is not trusted here';
 const incomplete = `${untrusted}, or an intermediate CA is missing from its chain`;
-/** By the codes of OpenSSL, for what it finds wrong with a chain. */
+/** Descriptions of OpenSSL's chain verification errors. */
 const chainFaults: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'it has expired, or its authority has',
   CERT_NOT_YET_VALID: 'it is not valid yet, by the clock of this machine',
@@ -87,12 +87,12 @@ const chainFaults: Readonly<Record<string, string>> = {
   UNSPECIFIED: 'OpenSSL rejects its chain, for example for a name constraint: openssl verify gives the cause',
 };
 
-/** The rule that failed, to follow a certificate in `refusalOf`. */
+/** Describes an OpenSSL verification error, for the `rule` argument of `refusalOf`. */
 export function chainFaultOf(code: string): string {
   return chainFaults[code] ?? code.toLowerCase().replaceAll('_', ' ');
 }
 
-/** `certificate`: `undefined` when there was none. */
+/** The error for a rejected certificate. `certificate` is `undefined` if none was presented. */
 export function refusalOf(
   certificate: X509Certificate | undefined,
   rule: string,
@@ -101,7 +101,7 @@ export function refusalOf(
   if (certificate === undefined) return new KvorumError('IDENTITY', `no certificate was shown: ${rule}`);
   const { subject, issuer, validTo } = certificate;
   const words = `${plain(subject)}, issued by ${plain(issuer)}, valid until ${validTo}`;
-  // The rule first: logs cut what strangers have a part in.
+  // The rule comes first, because the log truncates text that unauthenticated peers can influence.
   return new KvorumError(code, `${rule}; the certificate is that of ${words}`);
 }
 
@@ -110,13 +110,16 @@ export function fingerprintOf({ fingerprint256 }: X509Certificate): string {
   return fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
-/** Of the public key (SubjectPublicKeyInfo): the same for all certificates of a key. As `fingerprintOf`. */
+/**
+ * The fingerprint of the public key (SubjectPublicKeyInfo), shared by all its certificates. Formatted like
+ * `fingerprintOf`.
+ */
 export function keyFingerprintOf(key: KeyObject): string {
   const bytes = key.export({ type: 'spki', format: 'der' });
   return createHash('sha256').update(bytes).digest('hex');
 }
 
-/** `undefined`: it is none that OpenSSL knows, which it says only now. */
+/** `undefined` for a key that OpenSSL cannot parse, which it reports only on this access. */
 function publicKeyOf(certificate: X509Certificate): KeyObject | undefined {
   try {
     return certificate.publicKey;
@@ -148,7 +151,7 @@ function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): I
   );
 }
 
-/** Why nobody with such a key is believed; `undefined`: the key is good enough. */
+/** Why the key is unacceptable; `undefined` if it is strong enough. */
 export function weaknessOf(key: KeyObject): string | undefined {
   const { asymmetricKeyType: kind = 'unknown', asymmetricKeyDetails: details } = key;
   if (kind.startsWith('ed')) return undefined;
@@ -159,7 +162,7 @@ export function weaknessOf(key: KeyObject): string | undefined {
   return bits >= rsaBitsMin ? undefined : `a key of ${bits} bits is weaker than ${rsaBitsMin}`;
 }
 
-/** Names that others chose, on one line and short. */
+/** Sanitizes an untrusted name for a message: one line, no control characters, bounded length. */
 function plain(name: string): string {
   return oneLine(name).replace(/\p{C}/gu, '?').slice(0, describedCharactersMax);
 }

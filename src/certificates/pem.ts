@@ -1,12 +1,12 @@
 // Reads certificates and private keys from PEM text (RFC 7468), whatever an editor, a YAML file or an
-// environment variable did to its whitespace. A damaged block is an error and is never skipped. No error
+// environment variable did to its whitespace. A malformed block is an error and is never skipped. No error
 // quotes the text, which may hold a key.
 
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
 import { decodeFileText } from '../base/text.js';
 
-/** A text, and what it is called in errors: a file, an option. */
+/** A text and its source (a file or an option), for error messages. */
 export interface NamedText {
   readonly source: string;
   readonly text: string;
@@ -20,7 +20,7 @@ interface Block {
 
 const marker = /-----(BEGIN|END) ([A-Z0-9 #]{1,40})-----/g;
 const damagedMarker = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
-/** Of a key that is encrypted in OpenSSL's traditional format, as step-ca writes it. */
+/** The headers of a key encrypted in OpenSSL's traditional format, as step-ca writes it. */
 const encryptionHeaders = /Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?(\S+)/;
 
 /** Decodes UTF-8 or UTF-16. Anything else is read as Latin-1, since only comments can be outside ASCII. */
@@ -75,7 +75,7 @@ export function readKey(file: NamedText, passphrase?: string): KeyObject {
   try {
     return createPrivateKey(passphrase === undefined ? key : { key, passphrase });
   } catch (cause) {
-    // What OpenSSL says of a key stays out of messages.
+    // OpenSSL's error text is omitted, so that nothing about the key can leak into a message.
     const fact = isEncrypted
       ? 'has another passphrase than the one that was given'
       : `has a private key that cannot be read (${label}, line ${line})`;

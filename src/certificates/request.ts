@@ -1,5 +1,4 @@
-// The request for a certificate, where the key is not on the machine of the authority and must not go there.
-// Text of these lines:
+// Certificate requests, which let a private key stay off the CA's machine. The format is:
 //
 //   kvorum certificate request 1
 //   identity kvorum://shop/node/n1
@@ -9,9 +8,9 @@
 //   -----END PUBLIC KEY-----
 //   signature MEUCIQ...
 //
-// Without hosts their line is missing. The signature (base64) is made with the private key over all that
-// stands above its line: whoever asks has the key, and nothing was changed on the way. It does not prove who
-// asks: that is for who signs to know.
+// The `hosts` line is omitted if there are none. The base64 signature covers all preceding lines, and proves
+// that the requester has the private key and that the request is unaltered. It does not prove the requester's
+// identity: the CA's operator must verify that.
 
 import { createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
@@ -28,7 +27,7 @@ const pattern = new RegExp(
     'signature ([A-Za-z0-9+/=]+)\\n*$',
 );
 
-/** `key`: the private key of who asks. */
+/** Creates a request, signed with the requester's private `key`. */
 export function requestOf({ identity, hosts }: Omit<Subject, 'publicKey'>, key: KeyObject): string {
   const said = [
     'kvorum certificate request 1\n',
@@ -39,7 +38,7 @@ export function requestOf({ identity, hosts }: Omit<Subject, 'publicKey'>, key: 
   return `${said}signature ${sign(digestOf(key), Buffer.from(said), key).toString('base64')}\n`;
 }
 
-/** Who asks for which certificate. Throws `CONFIG`, naming the file and what is wrong with it. */
+/** Parses and verifies a request. Throws `CONFIG`, naming the file and the problem. */
 export function readRequest({ source, text }: NamedText): Subject {
   const refuse = (fact: string): KvorumError => new KvorumError('CONFIG', `${source} ${fact}`);
   const [, said, uri = '', hostList = '', keyText = '', signature = ''] =
@@ -70,7 +69,7 @@ function readPublicKey(text: string): KeyObject | undefined {
   }
 }
 
-/** Keys of the Edwards curves have their own. */
+/** Edwards-curve keys have a built-in digest. */
 function digestOf({ asymmetricKeyType: kind }: KeyObject): 'sha256' | null {
   return kind?.startsWith('ed') === true ? null : 'sha256';
 }

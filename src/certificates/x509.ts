@@ -1,5 +1,5 @@
-// Certificates (RFC 5280) as bytes: the fields that node:crypto does not tell, or tells as text in which a
-// name could pass for another one.
+// Reads X.509 (RFC 5280) fields from the DER bytes. node:crypto either does not expose these fields, or
+// exposes them as text in which one name could spoof another.
 
 import type { X509Certificate } from 'node:crypto';
 import { elementsOf, objectId, tags, type Element } from './der.js';
@@ -14,24 +14,24 @@ export const extensionIds = {
   extendedKeyUsage: '2.5.29.37',
 } as const;
 
-/** For what a certificate may be used, beside the bits of its key usage. */
+/** The OIDs of the extended key usages. */
 export const purposes = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2' } as const;
 
-/** Kinds of names, by their tags (GeneralName). */
+/** The tags of the GeneralName choices. */
 export const nameTags = { dns: 0x82, uri: 0x86, address: 0x87 } as const;
 
-/** Of the two fields that are told from others by their place in RFC 5280 (TBSCertificate). */
+/** The tags of the two context-tagged TBSCertificate fields used here (RFC 5280). */
 export const fieldTags = { version: 0xa0, extensions: 0xa3 } as const;
 
 export interface SubjectNames {
   readonly uris: readonly string[];
-  /** Names of DNS, in lower case. */
+  /** DNS names in lower case. */
   readonly hosts: readonly string[];
   /** IP addresses. */
   readonly addresses: readonly string[];
 }
 
-/** The names under which the certificate may be used, from its bytes. Throws `IDENTITY` for broken ones. */
+/** The subject alternative names, read from the DER bytes. Throws `IDENTITY` if they are malformed. */
 export function subjectNamesOf(certificate: X509Certificate): SubjectNames {
   const names = extensionOf(certificate, extensionIds.subjectNames);
   const all = names === undefined ? [] : elementsOf(elementsOf(names)[0]?.content ?? names);
@@ -46,10 +46,13 @@ export function subjectNamesOf(certificate: X509Certificate): SubjectNames {
   };
 }
 
-/** The subject as its issuer has written it: what is issued by it must name it byte by byte. */
+/**
+ * The subject's exact encoding. Certificates issued by this CA must repeat it byte for byte as their issuer.
+ */
 export function subjectBytesOf(certificate: X509Certificate): Uint8Array {
   const fields = fieldsOf(certificate);
-  // After version, serial number, algorithm, issuer and validity; version 1 says no version.
+  // The subject follows version, serial number, algorithm, issuer and validity. Version 1 omits the version
+  // field.
   const at = fields[0]?.tag === fieldTags.version ? 5 : 4;
   return fields[at]?.bytes ?? new Uint8Array();
 }
@@ -83,7 +86,7 @@ function fieldsOf({ raw }: X509Certificate): Element[] {
   return elementsOf(elementsOf(whole)[0]?.content ?? whole);
 }
 
-/** Whether that authority has signed it, as the signature says and not only the names. */
+/** Whether `authority` issued the certificate, by both name and signature. */
 export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
@@ -99,14 +102,14 @@ export function isAuthority(certificate: X509Certificate): boolean {
   return certificate.ca || (isSelfIssued(certificate) && fieldsOf(certificate)[0]?.tag !== fieldTags.version);
 }
 
-/** Milliseconds since 1970. */
+/** The expiry in Unix milliseconds. */
 export function expiryMsOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
 /**
- * A subject or an issuer, for people. Many certificates have alternative names alone: for an empty subject
- * Node gives `undefined`, which its types do not say.
+ * Formats a subject or issuer for display. Many certificates have only alternative names, and Node returns
+ * `undefined` for their empty subject despite its type declarations.
  */
 export function oneLine(name: string | undefined): string {
   return name === undefined ? 'nobody' : name.replaceAll('\n', ', ');

@@ -1,7 +1,7 @@
-// AppendEntries at the follower. What arrives may be old, doubled or out of order: an entry is removed only
-// when it truly conflicts, and never because a message ends before it. The acknowledgement waits for the
-// disk. It never lets the commit index pass what this message has verified. Source: Raft dissertation §3.5;
-// Figure 2 "AppendEntries RPC, Receiver implementation" 1-5.
+// Handles AppendEntries on a follower. Requests may be stale, duplicated or reordered, so an entry is removed
+// only on a real conflict, never because a request ends before it. Acknowledgements wait for the disk, and
+// the commit index never passes what the request verified. Source: Raft dissertation §3.5; Figure 2
+// "AppendEntries RPC, Receiver implementation" 1-5.
 
 import { assert } from '../base/assert.js';
 import { contradictsAppend } from './contradictions.js';
@@ -12,7 +12,7 @@ import { becomeFollower, newElectionDeadlineMs } from './roles.js';
 import type { Follower, RaftState } from './state.js';
 import type { LogEntry, LogIndex, NodeId, Term } from './types.js';
 
-/** A message of the leader of currentTerm arrived: follow it and put off the election. */
+/** Handles any message from the leader of currentTerm: follows it and resets the election timer. */
 export function followLeader(state: RaftState, leaderId: NodeId): Follower {
   const { role } = state;
   assert(role.name !== 'leader', () => `${leaderId} and ${state.nodeId} both lead term ${state.currentTerm}`);
@@ -26,8 +26,8 @@ export function followLeader(state: RaftState, leaderId: NodeId): Follower {
     role.electionDeadlineMs = newElectionDeadlineMs(state);
     return role;
   }
-  // "If AppendEntries RPC received from new leader: convert to follower" (Figure 2, Candidates). The vote
-  // stays.
+  // "If AppendEntries RPC received from new leader: convert to follower" (Figure 2, Candidates). `votedFor`
+  // is kept.
   return becomeFollower(state, state.currentTerm, leaderId);
 }
 
@@ -37,8 +37,8 @@ export function handleAppendEntries(state: RaftState, message: AppendEntries): v
   const { log } = state;
   const lastInMessage = message.prevLogIndex + message.entries.length;
   if (contradictsAppend(state, message)) return;
-  // Entries through commitIndex are in every later leader's log (Leader Completeness), and what could be
-  // compared is the same: a message that ends before it is old.
+  // Entries through commitIndex are in every later leader's log (Leader Completeness), and the terms compared
+  // above matched. A request that ends at or before commitIndex is therefore stale.
   if (lastInMessage <= state.commitIndex) {
     acknowledge(state, message.from, state.commitIndex);
     return;
@@ -50,13 +50,16 @@ export function handleAppendEntries(state: RaftState, message: AppendEntries): v
   }
   appendNew(state, message.entries);
   follower.verifiedIndex = Math.max(follower.verifiedIndex, lastInMessage);
-  // 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)": the
-  // last one that this message verified; what follows it in this log may still differ from the leader's.
+  // 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)". That is
+  //    the last entry this request verified; later entries in this log may still differ from the leader's.
   commitThrough(state, Math.min(message.leaderCommit, lastInMessage));
   acknowledge(state, message.from, lastInMessage);
 }
 
-/** The leader has committed through `index`, which is in this log and agrees with the leader's. */
+/**
+ * Advances the commit index. Precondition: the leader has committed `index`, and this log matches the
+ * leader's through it.
+ */
 export function commitThrough(state: RaftState, index: LogIndex): void {
   assert(
     index <= state.log.lastIndex,
@@ -66,9 +69,9 @@ export function commitThrough(state: RaftState, index: LogIndex): void {
 }
 
 /**
- * Answers a leader of a term that is over, so that it learns of this one and steps down. Says nothing about
- * the log: if the sender leads this term again by now, it would take it for an answer to a message of this
- * term.
+ * Responds to a stale leader, so that it learns the current term and steps down. The response says nothing
+ * about the log: if the sender has since won this term, it would mistake that for a response to a current
+ * request.
  */
 export function refuseOldLeader(state: RaftState, to: NodeId): void {
   // 1. "Reply false if term < currentTerm".
@@ -86,8 +89,8 @@ export function refuseOldLeader(state: RaftState, to: NodeId): void {
 
 function appendNew(state: RaftState, entries: readonly LogEntry[]): void {
   const { log, output } = state;
-  // What is already there is skipped: from a repeated or overtaken message it would remove what came after
-  // it.
+  // Skip entries that are already present: truncating for a duplicate or reordered request would remove later
+  // entries.
   const position = entries.findIndex((entry) => {
     return entry.index > state.commitIndex && log.termAt(entry.index) !== entry.term;
   });
@@ -127,7 +130,8 @@ function acknowledge(state: RaftState, to: NodeId, matchIndex: LogIndex): void {
 
 function refuse(state: RaftState, to: NodeId, prevLogIndex: LogIndex, prevLogTerm: Term): void {
   const { log } = state;
-  // What is committed here is in the leader's log; below it the logs agree, and this one may not go further.
+  // Committed entries are in the leader's log, so the logs match through commitIndex and the hint never needs
+  // to be lower.
   const hintIndex = Math.max(state.commitIndex, log.lastIndexAtOrBelow(prevLogIndex, prevLogTerm));
   sendResult(state, {
     kind: 'appendEntriesResult',

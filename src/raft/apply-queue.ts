@@ -1,5 +1,5 @@
-// How far the state machine has come, and what is on its way to it. Facts only: what is handed out, and when,
-// is decided in `raft/apply.ts`.
+// Tracks the entries handed to the state machine and applied by it. `raft/apply.ts` decides what to hand over
+// and when.
 
 import type { Millis } from '../base/env.js';
 import { ByteWindow } from './byte-window.js';
@@ -9,13 +9,13 @@ export class ApplyQueue {
   /** appliedIndex <= handedOutIndex <= min(commitIndex, durableIndex). */
   appliedIndex: LogIndex;
   handedOutIndex: LogIndex;
-  /** Handed out and not applied. */
+  /** Entries handed to the state machine but not yet applied. */
   readonly open = new ByteWindow();
-  /** A `readEntries` for the state machine is out. */
+  /** A `readEntries` request for the state machine is outstanding. */
   isReading = false;
   /**
-   * The last one brought nothing; it is asked again from then on, not at once. Infinite when nothing was
-   * refused. A deadline of its own: under a steady leader a follower has no timeout otherwise.
+   * When to retry a `readEntries` that returned nothing; Infinity if no retry is pending. It is a separate
+   * deadline because a follower with a healthy leader has no other timeout.
    */
   readAgainMs: Millis = Infinity;
 

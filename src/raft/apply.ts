@@ -1,9 +1,8 @@
-// Hands committed entries to the state machine: in order, each once, from memory or through `readEntries`,
-// never more bytes ahead of it than `applyBytesMax`. Only what is durable here is handed out, also on a
-// leader whose followers committed without it: the store must never be ahead of this node's own log, which is
-// what recovery compares it with.
-// Source: Figure 2, "If commitIndex > lastApplied: increment lastApplied, apply log[lastApplied] to state
-// machine".
+// Hands committed entries to the state machine in order and exactly once, from memory or through
+// `readEntries`, with at most `applyBytesMax` outstanding. Only locally durable entries are handed over, even
+// on a leader whose followers committed them first: recovery compares the store with this node's log, so the
+// store must never be ahead of it. Source: Figure 2, "If commitIndex > lastApplied: increment lastApplied,
+// apply log[lastApplied] to state machine".
 
 import { assert } from '../base/assert.js';
 import type { RaftState } from './state.js';
@@ -20,7 +19,7 @@ export function noteApplied(state: RaftState, index: LogIndex): void {
   apply.open.releaseThrough(index);
 }
 
-/** Hands out what is committed, durable here and within the limit, or asks for it to be read. */
+/** Hands over the committed, locally durable entries that fit the limit, or requests them from disk. */
 export function handOutCommitted(state: RaftState): void {
   const { apply, log, config } = state;
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
@@ -45,7 +44,7 @@ export function handOutCommitted(state: RaftState): void {
   handOut(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: room }));
 }
 
-/** What `readEntries` for the state machine brought. */
+/** Handles the result of a `readEntries` for the state machine. */
 export function receiveEntriesToApply(state: RaftState, entries: readonly LogEntry[]): void {
   const { apply, log } = state;
   apply.isReading = false;
@@ -53,7 +52,7 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
     apply.readAgainMs = state.now + state.config.heartbeatIntervalMs;
     return;
   }
-  // Committed entries are never truncated, so what comes back must be what was asked for.
+  // Committed entries are never truncated, so the result must be exactly the requested entries.
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
   let index = apply.handedOutIndex;
   for (const entry of entries) {

@@ -1,31 +1,31 @@
-// A sliding window over the log: pieces that were handed on and not yet acknowledged, with their bytes. Three
-// limits of the core are counted with it: in flight to a follower, uncommitted on a leader, handed to the
-// state machine. It holds no entries and never decides what the limit is.
+// A sliding window of unacknowledged log batches and their sizes. It measures three things: bytes in flight
+// to a follower, uncommitted bytes on a leader, and bytes handed to the state machine. It stores no entries,
+// and its callers enforce the limits.
 
 import { assert } from '../base/assert.js';
 import type { LogIndex } from './types.js';
 
-/** Released slots before the arrays are cut down; keeps the cost of a release constant on average. */
+/** Released slots tolerated before the arrays are compacted, which makes a release amortized O(1). */
 const slackMax = 64;
 
 export class ByteWindow {
-  /** Ascending. The pieces from `head` on are open. */
+  /** Ascending. The batches from `head` on are outstanding. */
   private lastIndexes: LogIndex[] = [];
   private sizes: number[] = [];
   private head = 0;
   private openBytes = 0;
 
-  /** Bytes of the open pieces. */
+  /** Total bytes of the outstanding batches. */
   get bytes(): number {
     return this.openBytes;
   }
 
-  /** Number of open pieces. */
+  /** Number of outstanding batches. */
   get count(): number {
     return this.sizes.length - this.head;
   }
 
-  /** Opens a piece that ends at `lastIndex`, not below the piece before it. */
+  /** Adds a batch that ends at `lastIndex`, which must not be below the previous batch's. */
   push(lastIndex: LogIndex, bytes: number): void {
     const previous = this.lastIndexes.at(-1);
     assert(this.count === 0 || previous === undefined || previous <= lastIndex, 'window pieces out of order');
@@ -34,7 +34,7 @@ export class ByteWindow {
     this.openBytes += bytes;
   }
 
-  /** Closes all pieces that end at or below `index`. */
+  /** Releases all batches that end at or below `index`. */
   releaseThrough(index: LogIndex): void {
     while (this.head < this.sizes.length && (this.lastIndexes[this.head] as number) <= index) {
       this.openBytes -= this.sizes[this.head] as number;
@@ -48,7 +48,6 @@ export class ByteWindow {
     }
   }
 
-  /** Forgets all pieces. */
   clear(): void {
     this.lastIndexes.length = 0;
     this.sizes.length = 0;

@@ -1,5 +1,4 @@
-// The core's numbers, all in one place: default, bounds and unit of each, and what two of them must be to
-// each other.
+// The Raft settings: defaults, bounds, units and the constraints between them.
 
 import { KvorumError } from '../base/errors.js';
 import {
@@ -73,7 +72,7 @@ export const raftSettings = {
     unit: 'bytes',
     words: 'of one message with entries, or one larger entry',
   },
-  /** The maximum is what a peer takes. */
+  /** The maximum is the most that a peer accepts. */
   appendEntriesMax: { default: 512, min: 1, max: 10_000, unit: 'count', words: 'entries of one message' },
   inFlightBytesMax: {
     default: 8 * mebibyte,
@@ -119,7 +118,7 @@ export const raftSettings = {
   },
 } as const satisfies Settings;
 
-/** Whole numbers within the bounds of `raftSettings`. */
+/** Integers within the bounds of `raftSettings`. */
 export type RaftConfig = ValuesOf<typeof raftSettings>;
 
 export const defaultRaftConfig: RaftConfig = defaultsOf(raftSettings);

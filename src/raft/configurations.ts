@@ -1,33 +1,33 @@
-// The configurations of the log, as a member knows them. The newest one in the log is in effect from the
-// moment it is appended, committed or not ("a server always uses the latest configuration in its log",
-// dissertation §4.1); when its entry is removed, the one before it is in effect again. What comes before the
-// newest committed one is of no account any more. Holds no rule about changes: see membership.ts.
+// Tracks the configurations in the log. The latest one takes effect as soon as it is appended, committed or
+// not ("a server always uses the latest configuration in its log", dissertation §4.1). If its entry is
+// truncated, the previous one takes effect again. Configurations older than the latest committed one are
+// dropped. The rules for changes are in membership.ts.
 
 import { assert } from '../base/assert.js';
 import { isVoter } from './quorum.js';
 import type { Configuration, LogIndex, NodeId } from './types.js';
 
-/** A configuration and the entry that it came with. */
+/** A configuration and the index of its entry. */
 export interface ConfigurationAt {
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
 export class Configurations {
-  /** Ascending; only the first one may be committed, and it is known to be. Never empty. */
+  /** Ascending and never empty. The first is committed; the others are not known to be. */
   private readonly known: ConfigurationAt[];
 
-  /** `committed`: the newest one at or below the commit index, or from before the log begins. */
+  /** `committed` is the latest configuration at or below the commit index. It may precede the log's base. */
   constructor(committed: ConfigurationAt) {
     this.known = [committed];
   }
 
-  /** The one in effect. */
+  /** The configuration in effect. */
   get latest(): Configuration {
     return this.last.configuration;
   }
 
-  /** Of the entry that it came with. */
+  /** The log index of the configuration in effect. */
   get latestIndex(): LogIndex {
     return this.last.index;
   }
@@ -37,20 +37,19 @@ export class Configurations {
     this.known.push({ index, configuration });
   }
 
-  /** The entries from `firstIndex` on are removed. */
+  /** Drops the configurations at or after `firstIndex`. */
   truncateSuffix(firstIndex: LogIndex): void {
     while (this.known.length > 1 && this.latestIndex >= firstIndex) this.known.pop();
   }
 
-  /** Everything through `index` is committed. */
+  /** Drops the configurations superseded by one at or below the commit index `index`. */
   commitThrough(index: LogIndex): void {
     while (this.known.length > 1 && (this.known[1] as ConfigurationAt).index <= index) this.known.shift();
   }
 
   /**
-   * Whether the node votes in the newest committed configuration or in one that came after it. Who is outside
-   * the one in effect may be needed to bring that about, or to replace it, as long as it is not committed
-   * (§4.2.2).
+   * Whether the node is a voter in the latest committed configuration or any later one. A node that an
+   * uncommitted configuration removes may still be needed to commit or overwrite that entry (§4.2.2).
    */
   mayVoteYet(node: NodeId): boolean {
     return this.known.some(({ configuration }) => isVoter(configuration, node));

@@ -1,16 +1,17 @@
-// Where two histories meet. What a member knows to be committed was committed in currentTerm or before, so
-// the leader of currentTerm has it: entries of earlier terms by Leader Completeness (Figure 3.2), those of
-// this term because it committed them itself. It never removes an entry (Leader Append-Only), so neither the
-// age nor the order of messages matters: a message of currentTerm that says otherwise is no late one. It
-// says that a disk forgot what it had promised (etcd#13509), and that acknowledged writes are missing on the
-// side of the leader. By Log Matching it is enough to compare the last index that both know: histories that
-// differ below it differ there.
+// Detects divergence: a member has a committed entry that the leader lacks.
 //
-// What cannot be seen here: two leaders of one term, which a forgotten vote can elect, give the same term to
-// different entries. Only the hashes of what was applied tell those apart.
+// Any entry that a member knows to be committed is in the log of the leader of currentTerm: entries of
+// earlier terms by Leader Completeness (Figure 3.2), and entries of this term because that leader committed
+// them. A leader never removes entries (Leader Append-Only), so a mismatch in a message of currentTerm cannot
+// be caused by delay or reordering. It proves that a disk lost synced data (etcd#13509) and that the leader
+// is missing acknowledged writes. By Log Matching it is enough to compare the last index that both sides
+// know.
 //
-// The member that finds it ends. It is never one of those that elected the leader after the entry was
-// forgotten, so what a majority agrees on goes on.
+// One case is not detectable here: a lost vote can elect two leaders in one term, which then give different
+// entries the same term. Only the state hashes reveal that.
+//
+// The member with the conflicting committed entry stops. It cannot be one of those that elected the leader
+// after the entry was lost, so the majority's history continues.
 
 import type { AppendEntries, HeartbeatResult, HistoryDiffers } from './messages.js';
 import { leaderIdOf } from './roles.js';
@@ -18,8 +19,8 @@ import type { RaftState } from './state.js';
 import type { LogIndex, NodeId, Term } from './types.js';
 
 /**
- * At a follower: whether an AppendEntries of currentTerm names another entry than the one committed here.
- * What is below the log's base is not known any more, and contradicts nothing.
+ * On a follower: whether an AppendEntries of currentTerm conflicts with a locally committed entry. Entries
+ * below the log's base cannot be compared and never conflict.
  */
 export function contradictsAppend(state: RaftState, message: AppendEntries): boolean {
   const { prevLogIndex, prevLogTerm, entries, from } = message;
@@ -29,7 +30,7 @@ export function contradictsAppend(state: RaftState, message: AppendEntries): boo
   return contradictsCommitted(state, from, index, entry === undefined ? prevLogTerm : entry.term);
 }
 
-/** At a follower: whether the entry committed here at `index` has another term than the leader's has. */
+/** On a follower: whether the committed entry at `index` has a different term than the leader's. */
 export function contradictsCommitted(
   state: RaftState,
   leaderId: NodeId,
@@ -44,7 +45,7 @@ export function contradictsCommitted(
   return true;
 }
 
-/** At the leader: whether a member knows an entry to be committed that is not in this log. */
+/** On the leader: whether the follower reports a committed entry that this log lacks. */
 export function contradictsResult(state: RaftState, message: HeartbeatResult): boolean {
   const { commitIndex, commitTerm, from } = message;
   const { log } = state;
@@ -54,7 +55,7 @@ export function contradictsResult(state: RaftState, message: HeartbeatResult): b
   return true;
 }
 
-/** At the leader: the member holds, as committed, what this log lacks or has otherwise. */
+/** On the leader: reports the divergence locally and notifies the member. */
 export function tellMember(
   state: RaftState,
   memberId: NodeId,
@@ -74,7 +75,10 @@ export function tellMember(
   });
 }
 
-/** At the member: the leader of currentTerm has compared. Precondition: the message's term is currentTerm. */
+/**
+ * On the member: handles the leader's report of a divergence. Precondition: the message's term is
+ * currentTerm.
+ */
 export function handleHistoryDiffers(state: RaftState, message: HistoryDiffers): void {
   const { index, leaderTerm, from } = message;
   if (leaderIdOf(state) !== from || index > state.commitIndex) return;

@@ -1,6 +1,6 @@
-// Leader election: pre-votes, votes, and when to ask for them. Pre-vote is always on, and members that hear
-// from a live leader refuse both kinds of request, so that nobody cut off can disrupt the others when it
-// comes back. A vote leaves only when it is on disk. Source: Raft dissertation §3.4, §3.6.1, §4.2.3, §9.6;
+// Leader election: pre-votes, votes and election timeouts. Pre-vote is always on, and a member that has a
+// live leader rejects both kinds of request, so a partitioned node cannot disrupt the cluster when it
+// returns. A vote is sent only after it is durable. Source: Raft dissertation §3.4, §3.6.1, §4.2.3, §9.6;
 // Figure 2 RequestVote.
 
 import { assert } from '../base/assert.js';
@@ -28,13 +28,13 @@ import type { LogIndex, NodeId, Term } from './types.js';
 export function electionTimeout(state: RaftState, role: Follower | PreCandidate | Candidate): void {
   if (state.now < role.electionDeadlineMs) return;
   if (!canCampaign(state)) {
-    // A learner, or a member that catches up, only forgets the leader that went silent.
+    // A learner, or a member that is catching up, only forgets its silent leader.
     becomeFollower(state, state.currentTerm, undefined).electionDeadlineMs = newElectionDeadlineMs(state);
     return;
   }
   if (!isDiskIdle(state)) {
-    // Entries received but not durable may already be part of a majority by the time they are, and a disk
-    // that hangs cannot serve as a leader's: wait for it, a short while at a time.
+    // Wait for the disk, one heartbeat interval at a time. Entries that are not durable yet may complete a
+    // majority once they are, and a node with a hung disk must not lead.
     role.electionDeadlineMs = state.now + state.config.heartbeatIntervalMs;
     if (role.name === 'follower' && role.leaderId !== undefined) {
       becomeFollower(state, state.currentTerm, undefined).electionDeadlineMs = role.electionDeadlineMs;
@@ -73,8 +73,8 @@ function startPreVote(state: RaftState): void {
 }
 
 /**
- * Stands for election in the next term. Precondition: the disk is idle. `leadershipTransfer`: the leader of
- * this term asked for it, so that members that hear from that leader answer all the same (§4.2.3).
+ * Starts an election in the next term. Precondition: the disk is idle. `leadershipTransfer` means that the
+ * current leader requested it, so voters respond even though they have a live leader (§4.2.3).
  */
 export function campaign(state: RaftState, options: { leadershipTransfer: boolean }): void {
   assert(canCampaign(state), 'only a voter campaigns');
@@ -86,8 +86,9 @@ export function campaign(state: RaftState, options: { leadershipTransfer: boolea
 }
 
 /**
- * A unit became durable: if it holds this candidate's own vote, that vote counts from now on, and the others
- * are asked only now. How long that may take is up to their disks, which may be as slow as this one.
+ * Counts the candidate's own vote once the WAL write that holds it is durable. Vote requests are sent only at
+ * that point, so the election timer restarts, with extra time for voters' disks that may be as slow as this
+ * one.
  */
 export function countOwnVote(state: RaftState, candidate: Candidate, sequence: number): void {
   if (sequence < candidate.voteSequence || candidate.votes.has(state.nodeId)) return;
@@ -96,7 +97,9 @@ export function countOwnVote(state: RaftState, candidate: Candidate, sequence: n
   countVotes(state, candidate);
 }
 
-/** A unit became durable: if it holds the vote that was given, its candidate has that only from now on. */
+/**
+ * Restarts the election timer once a granted vote is durable, because the candidate receives it only then.
+ */
 export function noteGrantDurable(state: RaftState, follower: Follower, sequence: number): void {
   if (follower.grantSequence === undefined || sequence < follower.grantSequence) return;
   follower.grantSequence = undefined;
@@ -104,14 +107,14 @@ export function noteGrantDurable(state: RaftState, follower: Follower, sequence:
   follower.electionDeadlineMs = newElectionDeadlineMs(state) + disksTakeMs(state);
 }
 
-/** A link to the peer was opened: what it was asked on the one before is lost. */
+/** Resends the vote request after a reconnect, because the one on the previous link may be lost. */
 export function askAgain(state: RaftState, role: PreCandidate | Candidate, peer: NodeId): void {
   if (peer === state.nodeId || !isVoter(state.configuration, peer)) return;
   if (role.name === 'precandidate') preVote(state, peer);
   else requestVote(state, role, peer);
 }
 
-/** "Would you vote for me in `term`?" Changes nothing here: neither term, nor vote, nor timer. */
+/** Handles a PreVote request. It never changes the term, the vote or the election timer. */
 export function handlePreVote(state: RaftState, message: PreVote): void {
   const voteGranted =
     message.term > state.currentTerm &&
@@ -122,9 +125,9 @@ export function handlePreVote(state: RaftState, message: PreVote): void {
     kind: 'preVoteResult',
     from: state.nodeId,
     to: message.from,
-    // A refusal says the responder's own term: a member that slept through elections learns it and asks again
-    // above it. Otherwise it could be the one that is needed for a quorum and never ask in a term that others
-    // accept (etcd#8243).
+    // A rejection carries the responder's term, so a member that missed elections learns it and retries above
+    // it. Otherwise a member needed for a quorum might never ask in a term that the others accept
+    // (etcd#8243).
     term: voteGranted ? message.term : state.currentTerm,
     voteGranted,
     refusal: voteGranted ? undefined : preVoteRefusal(state, message),
@@ -132,11 +135,13 @@ export function handlePreVote(state: RaftState, message: PreVote): void {
 }
 
 /**
- * Precondition: the term is not above currentTerm unless it is a grant for the term this member asked about.
+ * Precondition: the message's term is at most currentTerm, unless it grants the term that this member asked
+ * about.
  */
 export function handlePreVoteResult(state: RaftState, message: PreVoteResult): void {
   const { role } = state;
-  // Late answers: the pre-vote is over. They are never votes (canonical/raft#196).
+  // Ignore responses that arrive after the pre-vote has ended. They must never count as votes
+  // (canonical/raft#196).
   if (role.name !== 'precandidate') return;
   if (message.voteGranted && message.term !== state.currentTerm + 1) return;
   recordVote(state, role, message);
@@ -144,9 +149,9 @@ export function handlePreVoteResult(state: RaftState, message: PreVoteResult): v
 }
 
 /**
- * Whether a RequestVote of a higher term is not even heard: "if a server receives a RequestVote request
- * within the minimum election timeout of hearing from a current leader, it does not update its term or grant
- * its vote" (§4.2.3).
+ * Whether to ignore a RequestVote with a higher term: "if a server receives a RequestVote request within the
+ * minimum election timeout of hearing from a current leader, it does not update its term or grant its vote"
+ * (§4.2.3).
  */
 export function isDisruptive(state: RaftState, message: RequestVote): boolean {
   const isAskedFor = message.leadershipTransfer && isMember(state.configuration, message.from);
@@ -155,13 +160,15 @@ export function isDisruptive(state: RaftState, message: RequestVote): boolean {
 
 /** RequestVote RPC, receiver (Figure 2). Precondition: the message's term is currentTerm. */
 export function handleRequestVote(state: RaftState, message: RequestVote): void {
-  // A leader of an earlier term may count on this member still, whatever has been heard of this term since.
+  // The leader of an earlier term may still rely on this member's lease promise, even though the term has
+  // advanced.
   const isBound = isPromised(state) && !message.leadershipTransfer;
   // "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as receiver's log,
   // grant vote".
   const isFree = !isBound && (state.votedFor === undefined || state.votedFor === message.from);
-  // While it catches up, its log is no measure: a committed entry that it acknowledged and lost would not be
-  // missed in the candidate's ("the voter denies its vote if its own log is more up-to-date", §3.6.1).
+  // A member that is catching up cannot compare logs: it would not notice that the candidate lacks a
+  // committed entry which the member itself acknowledged and lost ("the voter denies its vote if its own log
+  // is more up-to-date", §3.6.1).
   const voteGranted =
     isFree && !state.isCatchingUp && isUpToDate(state, message.lastLogIndex, message.lastLogTerm);
   const result = {
@@ -180,7 +187,7 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
     state.votedFor = message.from;
     state.hardStateChanged = true;
   }
-  // Who gave its vote does not stand against the one it gave it to.
+  // A member that grants its vote does not compete with that candidate.
   if (state.role.name === 'precandidate') becomeFollower(state, state.currentTerm, undefined);
   // "without receiving AppendEntries RPC from current leader or granting vote to candidate" (Figure 2,
   // Followers).
@@ -188,8 +195,8 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
     state.role.electionDeadlineMs = newElectionDeadlineMs(state);
     state.role.grantSequence = state.hardStateChanged ? state.units.nextSequence : state.units.lastSequence;
   }
-  // Also for a repeated request: the grant that it repeats may not be durable yet, and the first answer may
-  // be lost.
+  // A repeated request also waits for the disk: the earlier grant may not be durable yet, and its response
+  // may be lost.
   state.output.sendAfterPersist(result);
 }
 
@@ -201,7 +208,7 @@ export function handleRequestVoteResult(state: RaftState, message: RequestVoteRe
   countVotes(state, role);
 }
 
-/** Answers a vote request from a term that is over, so that the sender learns of this one. */
+/** Rejects a vote request with a stale term, so that the sender learns the current one. */
 export function refuseOldVoteRequest(state: RaftState, to: NodeId): void {
   sendResult(state, {
     kind: 'requestVoteResult',
@@ -214,9 +221,9 @@ export function refuseOldVoteRequest(state: RaftState, to: NodeId): void {
 }
 
 /**
- * The link to `peer` broke. If it was the leader's, its process is probably dead: do not wait for the
- * election timeout. Timing only; should the leader be alive, it restores everything with its next message.
- * Not where leaders have leases: one that is cut off goes on answering reads.
+ * Handles a broken link. If `peer` is the leader, its process has probably died, so the election timeout is
+ * shortened. This affects timing only: a live leader resets the timer with its next message. It is disabled
+ * with leader leases, because a partitioned leader keeps serving reads.
  */
 export function noteLinkDown(state: RaftState, peer: NodeId): void {
   const { role, config } = state;
@@ -227,18 +234,18 @@ export function noteLinkDown(state: RaftState, peer: NodeId): void {
   role.electionDeadlineMs = Math.min(role.electionDeadlineMs, state.now + waitMs);
 }
 
-/** Whether nothing that this member put out for its disk is still under way. */
+/** Whether this member has no pending WAL write. */
 export function isDiskIdle(state: RaftState): boolean {
   return state.units.isEmpty && !state.output.changesLog && !state.hardStateChanged;
 }
 
-/** Why a vote is refused that is. */
+/** The reason for a rejected vote. */
 function voteRefusal(state: RaftState, isFree: boolean, isBound: boolean): VoteRefusal {
   if (isBound) return 'leaderAlive';
   return isFree ? logRefusal(state) : 'voted';
 }
 
-/** Why a pre-vote is refused that is. */
+/** The reason for a rejected pre-vote. */
 function preVoteRefusal(state: RaftState, message: PreVote): VoteRefusal {
   if (isLeaderAlive(state)) return 'leaderAlive';
   return message.term > state.currentTerm ? logRefusal(state) : 'termOver';
@@ -272,7 +279,10 @@ function requestVote(state: RaftState, { leadershipTransfer }: Candidate, to: No
   });
 }
 
-/** A grant stays: a refusal after it answers an older request, from before this member's present term. */
+/**
+ * A grant is never overwritten: a later rejection responds to an older request, sent before this member's
+ * current term.
+ */
 function recordVote(
   state: RaftState,
   role: PreCandidate | Candidate,
@@ -291,7 +301,7 @@ function countPreVotes(state: RaftState, precandidate: PreCandidate): void {
 function countVotes(state: RaftState, candidate: Candidate): void {
   const result = voteResult(state.configuration, candidate.votes);
   if (result === 'lost') {
-    // Nobody's disk has to be waited for any more.
+    // Drop the extra time allowed for the voters' disks.
     becomeFollower(state, state.currentTerm, undefined).electionDeadlineMs = newElectionDeadlineMs(state);
   }
   if (result !== 'won') return;
@@ -300,7 +310,7 @@ function countVotes(state: RaftState, candidate: Candidate): void {
   appendAsLeader(state, leader, [{ kind: 'noop', payload: new Uint8Array(0) }]);
 }
 
-/** Whether a leader is known to be there, this member itself included, or may count on this member. */
+/** Whether this member leads, has a live leader, or is bound by a lease promise. */
 function isLeaderAlive(state: RaftState): boolean {
   const { role } = state;
   if (isPromised(state)) return true;

@@ -1,7 +1,7 @@
-// Heartbeats, and what a leader must stop being leader for: no quorum heard from (check-quorum) and a disk
-// that hangs. A heartbeat asserts leadership, opens a ReadIndex round and tells the commit index; its result
-// says that the follower is there, and nothing about its log: matchIndex never moves by it (ratis#1519).
-// Source: Raft dissertation §3.4, §6.2 (check-quorum), §6.4.
+// Heartbeats, and the two checks that make a leader step down: check-quorum and a hung disk. A heartbeat
+// asserts leadership, starts a ReadIndex round and carries the commit index. Its response proves that the
+// follower is alive but says nothing about its log, so it never advances matchIndex (ratis#1519). Source:
+// Raft dissertation §3.4, §6.2 (check-quorum), §6.4.
 
 import { assert } from '../base/assert.js';
 import { commitThrough, followLeader } from './append-entries.js';
@@ -20,18 +20,23 @@ import type { Leader, RaftState } from './state.js';
 import { continueTransfer, isTransferLate, startTransfer } from './transfer.js';
 import type { NodeId } from './types.js';
 
-/** How long a round of reads waits for those it asked before it asks the others, at least, ms. */
+/** The minimum time that a read round waits for its first quorum before it includes the other peers. */
 const askRestMsMin = 2;
 
-/** The leader's timer: steps down if it must, which a late timer does not tell, else sends what is due. */
+/**
+ * The leader's timer: steps down if necessary, and otherwise sends what is due. A late timer never causes a
+ * step-down.
+ */
 export function leaderTimeout(state: RaftState, leader: Leader, isLate: boolean): void {
-  // Who was held up itself has yet to hear what the others sent meanwhile; they must hear of it now.
+  // A leader that stalled has unread responses, so it cannot evaluate check-quorum yet. It must still send
+  // its heartbeats now.
   if (!isLate && mustStepDown(state, leader)) {
     becomeFollower(state, state.currentTerm, undefined);
     return;
   }
   if (state.now >= leader.nextHeartbeatMs) {
-    // Only here: rounds for reads come as often as reads, and would put off for ever what is looked at here.
+    // Only the timer moves this deadline. If read rounds did, frequent reads would postpone the periodic
+    // checks forever.
     leader.nextHeartbeatMs = state.now + state.config.heartbeatIntervalMs;
     broadcastHeartbeat(state, leader);
     continueTransfer(state, leader);
@@ -48,7 +53,7 @@ function broadcastHeartbeat(state: RaftState, leader: Leader): void {
   beginRound(state, leader, leader.progress.values());
 }
 
-/** Sends a heartbeat of a new round to `peers`. Reads that wait to join a round join this one. */
+/** Starts a heartbeat round to `peers`. Queued reads join it. */
 function beginRound(state: RaftState, leader: Leader, peers: Iterable<Progress>): void {
   leader.round++;
   // "If the leader has not yet marked an entry from its current term committed, it waits until it has done
@@ -59,13 +64,13 @@ function beginRound(state: RaftState, leader: Leader, peers: Iterable<Progress>)
 }
 
 /**
- * Opens a round for reads that wait, unless one is open: those that came meanwhile share the next. It asks no
- * more than a quorum at first: the others have better things to do.
+ * Starts a round for the queued reads, unless one is in flight; reads that arrive meanwhile share the next.
+ * To save messages, only the fastest quorum is contacted at first.
  */
 export function openReadRound(state: RaftState, leader: Leader): void {
   const { reads } = leader;
-  // A round that is confirmed at once (the only voter is this one) is followed by another only for reads that
-  // came since.
+  // A round that is confirmed immediately (this is the only voter) is followed by another only if new reads
+  // arrive.
   if (!reads.hasJoining || reads.isRoundOpen || !hasCommittedInTerm(state)) return;
   const asked = promptestQuorum(state, leader);
   beginRound(state, leader, asked);
@@ -75,7 +80,7 @@ export function openReadRound(state: RaftState, leader: Leader): void {
   leader.askRestMs = state.now + patienceMs;
 }
 
-/** The round of reads takes longer than it should: whoever has not acknowledged it is asked, once. */
+/** The read round is overdue: sends it once to every peer that has not acknowledged it. */
 function askRest(state: RaftState, leader: Leader): void {
   leader.askRestMs = Infinity;
   if (!leader.reads.isRoundOpen) return;
@@ -87,7 +92,7 @@ function askRest(state: RaftState, leader: Leader): void {
 /** Precondition: the message's term is currentTerm. */
 export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   const follower = followLeader(state, message.from);
-  // The leader caps leaderCommit at what this member acknowledged in this term, durably.
+  // The leader caps leaderCommit at what this member durably acknowledged in this term.
   assert(
     message.leaderCommit <= state.log.lastIndex,
     () =>
@@ -100,9 +105,8 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
 }
 
 /**
- * Tells the sender of a heartbeat of a term that is over that it is over. Never with that heartbeat's round:
- * if the sender leads this term again by now, it would take it for the acknowledgement of a round it has yet
- * to send.
+ * Rejects a heartbeat with a stale term. The response must not echo the round: if the sender has since won
+ * this term, it would count that as the acknowledgement of a round it has not sent yet.
  */
 export function refuseOldHeartbeat(state: RaftState, to: NodeId): void {
   sendHeartbeatResult(state, to, 0, undefined);
@@ -115,14 +119,14 @@ export function handleHeartbeatResult(
   progress: Progress,
   message: HeartbeatResult,
 ): void {
-  // Of another history: what it follows is not what this leader leads.
+  // A diverged follower's response acknowledges nothing.
   if (contradictsResult(state, message)) return;
   progress.roundTrip.answered(message.round, state.now);
   progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);
   const { promisedMs = 0 } = message;
   if (promisedMs >= state.config.electionTimeoutMsMin) progress.promises.promised(message.round);
-  // The peer is there, so what it has not acknowledged is still on its way to its disk, or lost. Asking is
-  // cheap, and without it a lost window would stay full for ever (etcd-io/raft#31).
+  // The peer is alive, so unacknowledged entries are either being written or lost. Probing is cheap, and
+  // without it a lost window would stay full forever (etcd-io/raft#31).
   if (progress.mode === 'probe') progress.resumeProbe();
   else if (progress.isBehindSent) askForLost(state, progress);
   confirmRounds(state, leader);
@@ -130,8 +134,9 @@ export function handleHeartbeatResult(
 }
 
 /**
- * A disk that hangs, or a place that is taken away: another member is asked to take over, and nobody in time
- * is no reason to go on. Ends a transfer that took too long.
+ * Whether the leader must step down. It does so without a quorum. With a hung disk, or after losing its vote
+ * in the configuration, it first tries a leadership transfer and steps down if that fails. Also aborts an
+ * overdue transfer.
  */
 function mustStepDown(state: RaftState, leader: Leader): boolean {
   if (!hasQuorum(state, leader)) return true;
@@ -160,7 +165,10 @@ function isDiskHung(state: RaftState): boolean {
   return state.now - state.units.underWaySinceMs > state.config.diskHungMs;
 }
 
-/** Tells of commits that no entries told of. The round is one that was already sent, so no read joins it. */
+/**
+ * Sends the commit index to followers that no AppendEntries has brought it to. It reuses the last round
+ * number, so no read joins it.
+ */
 function sendCommitNotices(state: RaftState, leader: Leader): void {
   leader.commitNoticeMs = Infinity;
   for (const progress of leader.progress.values()) {

@@ -1,14 +1,13 @@
-// What must hold of one member after every step, and between two steps. Run after every step in tests and in
-// the simulator, not in production. What holds between members (one leader per term, one log) is for those
-// who see all of them. It reads, and never repairs. Source: Figure 3.2; the idea is LogCabin's
-// RaftConsensusInvariants.
+// Checks the invariants of a single member after each step, in tests and the simulator but not in production.
+// It never modifies the member. Cluster-wide properties (Election Safety, Log Matching) are checked by the
+// callers that see all members. Source: Figure 3.2; modeled on LogCabin's RaftConsensusInvariants.
 
 import { assert } from '../base/assert.js';
 import { isMember } from './quorum.js';
 import type { PeerProgress, Raft } from './raft.js';
 import type { LogIndex, NodeId, Term } from './types.js';
 
-/** The member as it was. A few numbers; the log itself is looked up in the live one. */
+/** A member's scalar state at one point in time. The log is not copied; it is read from the live member. */
 export interface RaftSnapshot {
   readonly raft: Raft;
   readonly role: Raft['role'];
@@ -29,7 +28,7 @@ export interface RaftSnapshot {
   readonly progress: readonly PeerProgress[];
 }
 
-/** Takes what `checkInvariants` compares. */
+/** Captures the state that `checkInvariants` compares. */
 export function snapshotOf(raft: Raft): RaftSnapshot {
   return {
     raft,
@@ -53,8 +52,8 @@ export function snapshotOf(raft: Raft): RaftSnapshot {
 }
 
 /**
- * Throws `AssertionError` if one step cannot lead from `before` to `after`, which must be the member as it is
- * now.
+ * Throws `AssertionError` if no legal step leads from `before` to `after`, which must be the member's current
+ * state.
  */
 export function checkInvariants(before: RaftSnapshot, after: RaftSnapshot): void {
   checkState(after);
@@ -79,7 +78,7 @@ function checkState(now: RaftSnapshot): void {
   check(now, !campaigns || now.votedFor === now.raft.nodeId, 'candidates and leaders voted for themselves');
 }
 
-/** The log at its ends and where it is looked up most; walking through all of it would cost too much. */
+/** Checks the log only at its ends and at the applied and commit indexes. A full scan would be too slow. */
 function checkLogEnds(now: RaftSnapshot): void {
   const { raft, baseIndex, baseTerm, lastIndex } = now;
   check(now, baseIndex <= now.appliedIndex, 'the log keeps what is not applied');
@@ -168,7 +167,7 @@ function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
   check(after, after.role === 'leader' || after.role === 'follower', 'a leader that stops leading follows');
   if (after.role !== 'leader') return;
   for (const [position, { peer, matchIndex, resetCount }] of before.progress.entries()) {
-    // Peers keep their order; only a change of the configuration moves them.
+    // Peers keep their order unless the configuration changes.
     const same = after.progress[position];
     const now = same?.peer === peer ? same : after.progress.find((candidate) => candidate.peer === peer);
     if (now === undefined) {
@@ -187,7 +186,7 @@ function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
   );
 }
 
-/** As `check`; the words are put together only when they are needed. */
+/** Like `check`, but formats the message only on failure. */
 function checkPeer(now: RaftSnapshot, condition: boolean, rule: string, peer: NodeId): void {
   if (!condition) check(now, false, `${rule}, as seen of ${peer}`);
 }

@@ -1,23 +1,25 @@
-// Leader leases: for some time after a quorum has heard from a leader nobody else can be elected, and that
-// leader may answer reads without asking anybody. What followers promise with their answers, and how long a
-// leader may rely on it. It is the only place where safety rests on clocks, and on for whole clusters only.
-// Must never be a reason to answer when it is not known to hold. Source: Raft dissertation §6.4.1.
+// Leader leases. Followers promise in their heartbeat responses not to help elect another leader for a while,
+// so the leader can serve reads without a round trip. This is the only place where safety depends on clocks,
+// and it is enabled per cluster. When in doubt, the lease does not hold. Source: Raft dissertation §6.4.1.
 
 import { quorumValue } from './quorum.js';
 import { hasCommittedInTerm } from './roles.js';
 import type { RaftState } from './state.js';
 
 /**
- * The part of a promise that a leader uses. The rest covers clocks that run apart (by a fiftieth at most),
- * and twice what a clock may stand still unnoticed (`unnoticedShare`).
+ * The fraction of a promise that the leader relies on. The remainder covers clock drift of up to 2% and twice
+ * the longest undetected clock pause (`unnoticedShare`).
  */
 const leaseShare = 7 / 8;
-/** Of the shortest election timeout: who may have a clock that stood still for longer has no lease. */
+/**
+ * The longest undetected clock pause, as a fraction of the minimum election timeout. A node whose clock may
+ * have paused for longer must not use its lease.
+ */
 export const unnoticedShare = 1 / 25;
 
 /**
- * A follower answers its leader: from now on it helps nobody else to lead for so long, ms, unless that leader
- * asks for it. `undefined`: it promises nothing.
+ * Makes a follower's lease promise: for the returned number of milliseconds it helps no other node become
+ * leader, unless its leader requests a transfer. Returns `undefined` if leases are off.
  */
 export function promise(state: RaftState): number | undefined {
   if (!state.leaderLease) return undefined;
@@ -26,15 +28,15 @@ export function promise(state: RaftState): number | undefined {
   return electionTimeoutMsMin;
 }
 
-/** Whether a promise holds that this member gave, or may have given before it was started. */
+/** Whether this member is bound by a promise, including one it may have made before it restarted. */
 export function isPromised(state: RaftState): boolean {
   return state.now < state.promisedUntilMs;
 }
 
 /**
- * Whether this member leads, knows all that is committed, and nobody else can lead yet at `nowMs`. Never
- * again in its term once it has begun to hand over: the request to take over may be late, and whoever has it
- * is elected at once (etcd#12704).
+ * Whether this member leads, has committed an entry in its term, and no other leader can exist at `nowMs`.
+ * Starting a leadership transfer ends the lease for the rest of the term: the TimeoutNow may be delayed, and
+ * its recipient is elected immediately (etcd#12704).
  */
 export function holdsLease(state: RaftState, nowMs: number): boolean {
   const { role, config, configuration, nodeId } = state;

@@ -1,18 +1,16 @@
-// The log as the core sees it: the term of every entry (as runs, a few numbers per leader change) and the
-// payloads of recent entries, in a bounded cache. Older payloads are read back from disk by the loop. The log
-// also knows how far it is durable, and where it begins: the state machine's store stands for all entries
-// through the base, of which only the last one's index and term are kept. It never talks to the disk, never
-// looks at commit or apply progress, and is only changed by its owner.
-// Source: Raft dissertation §3.5, §5.1.
+// The in-memory view of the Raft log: the term of every entry, run-length encoded, and a bounded cache of
+// recent payloads. The loop reads older payloads from disk. The log also tracks its durable index and its
+// base, the last entry covered by the store, of which only the index and term are kept. It does no IO and
+// knows nothing about commit or apply progress. Source: Raft dissertation §3.5, §5.1.
 
 import { assert } from '../base/assert.js';
 import type { LogEntry, LogIndex, RecoveredLog, Term, TermRun } from './types.js';
 
-/** Evicted slots before the cache array is cut down; keeps the cost of eviction constant on average. */
+/** Evicted slots tolerated before the cache array is compacted, which makes eviction amortized O(1). */
 const slackMax = 1_024;
 
 export class Log {
-  /** The entry just before the first one kept. Never goes back; base.index <= durable. */
+  /** The entry just before the first one kept. It never moves back, and base.index <= durable. */
   private base: { readonly index: LogIndex; readonly term: Term };
   /** Ascending in index and in term; covers baseIndex+1 .. lastIndex without gaps. */
   private runs: TermRun[];
@@ -23,7 +21,7 @@ export class Log {
   private last: LogIndex;
   private durable: LogIndex;
 
-  /** Takes what recovery found, all of it durable. Throws `AssertionError` when it contradicts itself. */
+  /** Takes the recovered log, all of which is durable. Throws `AssertionError` if it is inconsistent. */
   constructor(recovered: RecoveredLog) {
     this.base = { index: recovered.baseIndex, term: recovered.baseTerm };
     this.runs = [...recovered.termRuns];
@@ -34,14 +32,14 @@ export class Log {
     this.checkRecovered(recovered);
   }
 
-  /** Entries through here are not in the log any more. */
+  /** Entries through this index have been truncated. */
   get baseIndex(): LogIndex {
     return this.base.index;
   }
 
   /**
-   * "prevLogIndex and prevLogTerm" of the first entry need the term of the one before it (§5.1), and it is
-   * the log's last term when nothing follows.
+   * The term of the entry at `baseIndex`. It is the prevLogTerm of the first entry (§5.1), and the last term
+   * of an empty log.
    */
   get baseTerm(): Term {
     return this.base.term;
@@ -55,7 +53,7 @@ export class Log {
     return this.runs.at(-1)?.term ?? this.baseTerm;
   }
 
-  /** durableIndex <= lastIndex: entries through here are on disk as they are here. */
+  /** The log on disk matches this one through this index. durableIndex <= lastIndex. */
   get durableIndex(): LogIndex {
     return this.durable;
   }
@@ -85,8 +83,8 @@ export class Log {
   }
 
   /**
-   * Entries from `firstIndex`, which must be in memory, up to `lastIndex` and the limits; at least one.
-   * The payloads are shared, the array is the caller's.
+   * Returns at least one entry, from `firstIndex` (which must be cached) up to `lastIndex` and within the
+   * limits. The array is new, and the payloads are shared.
    */
   slice(
     firstIndex: LogIndex,
@@ -109,7 +107,7 @@ export class Log {
     return this.cache.slice(start, stop) as LogEntry[];
   }
 
-  /** Adds entries at the end. They must continue the log, with terms that do not go down. */
+  /** Appends entries. They must be contiguous with the log, and their terms must not decrease. */
   append(entries: readonly LogEntry[]): void {
     for (const entry of entries) {
       assert(
@@ -118,7 +116,7 @@ export class Log {
       );
       const lastTerm = this.lastTerm;
       assert(entry.term >= lastTerm, () => `entry ${entry.index} has term ${entry.term}, after ${lastTerm}`);
-      // The base's term is of no run: the first entry after it begins one, also in the same term.
+      // The base belongs to no run, so the first entry after it starts one even in the same term.
       const isNewRun = this.runs.length === 0 || entry.term > lastTerm;
       if (isNewRun) this.runs.push({ firstIndex: entry.index, term: entry.term });
       this.cache.push(entry);
@@ -144,8 +142,8 @@ export class Log {
   }
 
   /**
-   * Forgets everything through `index`, which must be durable. Nothing happens at or below the base. Who
-   * calls answers for it that the state machine's store holds what those entries did.
+   * Discards all entries through `index`, which must be durable. Does nothing at or below the base. The
+   * caller guarantees that the store holds their effects.
    */
   truncatePrefix(index: LogIndex): void {
     if (index <= this.base.index) return;
@@ -166,7 +164,7 @@ export class Log {
   }
 
   /**
-   * Everything through `index` is durable, and the log has not been truncated below it since it was written.
+   * Marks the log durable through `index`. Precondition: it was not truncated below `index` since that write.
    */
   markDurable(index: LogIndex): void {
     assert(index <= this.last, () => `index ${index} cannot be durable in a log that ends at ${this.last}`);
@@ -174,9 +172,9 @@ export class Log {
   }
 
   /**
-   * The largest index at or below `index` whose term is at or below `term`. If another log has `term` at
-   * `index`, the two cannot agree on anything after what this returns (§5.3: back up by terms, not by
-   * entries). Terms below the base are not known: an answer below it says no more than that it is below.
+   * The largest index at or below `index` whose term is at most `term`. If another log has `term` at `index`,
+   * the two logs cannot match after the result (§5.3: back up by terms, not by entries). Terms below the base
+   * are unknown, so a result below the base means only that.
    */
   lastIndexAtOrBelow(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.last);
@@ -190,9 +188,7 @@ export class Log {
     return candidate === this.baseIndex && this.baseTerm > term ? candidate - 1 : candidate;
   }
 
-  /**
-   * Drops payloads from the front, durable ones only, none above `through`, until at most `bytesMax` stay.
-   */
+  /** Evicts the oldest durable payloads, none above `through`, until at most `bytesMax` remain. */
   evict(bytesMax: number, through: LogIndex = Infinity): void {
     if (this.cachedBytes <= bytesMax) return;
     while (this.cachedBytes > bytesMax) {
@@ -219,7 +215,7 @@ export class Log {
   private runOf(index: LogIndex): number {
     let low = 0;
     let high = this.runs.length - 1;
-    // Nearly all questions are about the newest term.
+    // Nearly all lookups are for the latest term.
     if ((this.runs[high] as TermRun).firstIndex <= index) return high;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;

@@ -1,7 +1,7 @@
-// How a change of the members comes to its end. A change of voters goes over a joint configuration, in which
-// both majorities are needed; whoever leads when that is committed appends the one that follows it. A leader
-// that does not vote any more brings the change to its end and hands over: "it must not count itself in
-// majorities", and steps down once the configuration is committed (dissertation §4.2.2). Source: §4.3.
+// Completes a membership change. A change of voters passes through a joint configuration, which needs both
+// majorities; once that is committed, the current leader appends the final one. A leader that is no longer a
+// voter finishes the change and then transfers leadership: "it must not count itself in majorities", and it
+// steps down once the configuration is committed (dissertation §4.2.2). Source: §4.3.
 
 import { isVoter } from './quorum.js';
 import { appendAsLeader } from './replication.js';
@@ -9,12 +9,14 @@ import { hasCommittedInTerm } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import { startTransfer } from './transfer.js';
 
-/** At the end of each step: when the configuration in effect is committed, a leader does what follows. */
+/**
+ * Runs at the end of each leader step, and advances the change once the current configuration is committed.
+ */
 export function continueChange(state: RaftState, leader: Leader): void {
   const { configurations, configuration, commitIndex } = state;
   if (configurations.latestIndex > commitIndex || leader.transfer !== undefined) return;
   if (configuration.successor !== undefined) {
-    // Who found it in its log has committed an entry of its own first.
+    // A leader that inherited the joint configuration must first commit an entry in its own term.
     if (!hasCommittedInTerm(state)) return;
     appendAsLeader(state, leader, [{ kind: 'configuration', payload: configuration.successor }]);
   } else if (isDismissed(state)) {
@@ -22,7 +24,9 @@ export function continueChange(state: RaftState, leader: Leader): void {
   }
 }
 
-/** Whether this member knows that it does not vote any more: if it leads, then only to hand over. */
+/**
+ * Whether a committed configuration has removed this member's vote. Such a leader only transfers leadership.
+ */
 export function isDismissed({ configurations, configuration, commitIndex, nodeId }: RaftState): boolean {
   return configurations.latestIndex <= commitIndex && !isVoter(configuration, nodeId);
 }

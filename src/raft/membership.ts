@@ -1,9 +1,8 @@
-// Who the members are, as this member's log says, and whom a leader therefore sends to. The newest
-// configuration is in effect from the moment its entry is appended; when that is removed again, so is all
-// that it opened. One change at a time, and the first of a leader only after it has committed an entry of its
-// own term: else two leaders could each commit a configuration that the other one knows nothing of (Ongaro,
-// raft-dev, July 2015). How a change comes to its end is in membership-change.ts. Source: Raft dissertation
-// §4.1, §4.3.
+// Applies the configuration entries in the log, and derives the peers that a leader replicates to. A
+// configuration takes effect when its entry is appended, and is undone if the entry is truncated. Changes
+// happen one at a time, and a leader starts one only after committing an entry in its own term. Otherwise two
+// leaders could each commit a configuration unknown to the other (Ongaro, raft-dev, July 2015).
+// membership-change.ts completes a change. Source: Raft dissertation §4.1, §4.3.
 
 import { Progress } from './progress.js';
 import { isMember, peersOf } from './quorum.js';
@@ -11,12 +10,12 @@ import { hasCommittedInTerm } from './roles.js';
 import type { Leader, RaftState } from './state.js';
 import type { LogEntry, LogIndex, NodeId } from './types.js';
 
-/** How long a leader goes on sending to a peer that was removed and does not know it yet, ms. */
+/** How long a leader keeps replicating to a removed peer that has not learned of its removal. */
 const removedHeardMs = 10_000;
 
 /**
- * Whether a leader may begin a change: the one before it has come to its end, and the commit index is known
- * to be complete.
+ * Whether a leader may start a change: the previous one is complete, and the leader has committed an entry in
+ * its term.
  */
 export function mayChange(state: RaftState): boolean {
   const { configurations, configuration, commitIndex } = state;
@@ -24,7 +23,7 @@ export function mayChange(state: RaftState): boolean {
   return isSettled && hasCommittedInTerm(state);
 }
 
-/** Takes the configurations among entries that were appended just now. */
+/** Adopts any configurations among the newly appended entries. */
 export function noteAppended(state: RaftState, entries: readonly LogEntry[]): void {
   let isNew = false;
   for (const { index, kind, payload } of entries) {
@@ -35,15 +34,14 @@ export function noteAppended(state: RaftState, entries: readonly LogEntry[]): vo
   if (isNew) adoptLatest(state);
 }
 
-/** The entries from `firstIndex` on were removed. */
+/** Reverts the configurations at or after `firstIndex`, whose entries were truncated. */
 export function noteTruncated(state: RaftState, firstIndex: LogIndex): void {
   state.configurations.truncateSuffix(firstIndex);
   adoptLatest(state);
 }
 
 /**
- * A peer has said through which index it knows the log to be committed. One that was removed gets nothing
- * more once it knows that its removal is, or after `removedHeardMs`.
+ * Stops replicating to a removed peer once its commit index covers its removal, or after `removedHeardMs`.
  */
 export function letGo(state: RaftState, leader: Leader, peer: NodeId, peerCommitIndex: LogIndex): void {
   const removed = leader.removed.get(peer);
@@ -60,7 +58,10 @@ function adoptLatest(state: RaftState): void {
   if (state.role.name === 'leader') followMembers(state, state.role);
 }
 
-/** A leader sends to all members, and for a while to who was one: nobody else would tell him. */
+/**
+ * Tracks progress for all members. Removed peers stay for a while, because only the leader can notify them of
+ * their removal.
+ */
 function followMembers(state: RaftState, { progress, removed }: Leader): void {
   for (const peer of peersOf(state.configuration, state.nodeId)) {
     removed.delete(peer);

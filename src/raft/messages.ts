@@ -1,19 +1,18 @@
-// What the members say to each other: one union member per RPC of the paper and per result. All are
-// idempotent and may be lost, doubled, delayed and reordered by the network; no rule of the core depends on
-// any of that not happening.
+// The Raft messages: one type for each RPC in the paper and for each response. All are idempotent, and the
+// core tolerates their loss, duplication, delay and reordering.
 
 import type { LogEntry, LogIndex, NodeId, Term } from './types.js';
 
 interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's currentTerm, except in pre-vote messages, where it is said below. */
+  /** The sender's currentTerm, except in pre-vote messages (see below). */
   readonly term: Term;
 }
 
 /**
- * Would you vote for me in `term`? (§9.6.) `term` is the sender's currentTerm + 1; the receiver adopts
- * nothing.
+ * Asks whether the receiver would grant a vote in `term`, the sender's currentTerm + 1 (§9.6). The receiver
+ * does not adopt that term.
  */
 export interface PreVote extends Envelope {
   readonly kind: 'preVote';
@@ -21,14 +20,17 @@ export interface PreVote extends Envelope {
   readonly lastLogTerm: Term;
 }
 
-/** Why a vote is not given. For people: nothing is decided by it. */
+/** The reason for a rejected vote. For diagnostics only. */
 export type VoteRefusal = 'leaderAlive' | 'logBehind' | 'voted' | 'termOver' | 'catchingUp';
 
-/** `term`: of the request when granted, else the responder's currentTerm, so that a laggard can catch up. */
+/**
+ * `term` is the request's term if granted. Otherwise it is the responder's currentTerm, so that a lagging
+ * sender learns it.
+ */
 export interface PreVoteResult extends Envelope {
   readonly kind: 'preVoteResult';
   readonly voteGranted: boolean;
-  /** `undefined` when it is granted. */
+  /** `undefined` if the vote is granted. */
   readonly refusal: VoteRefusal | undefined;
 }
 
@@ -37,18 +39,18 @@ export interface RequestVote extends Envelope {
   readonly kind: 'requestVote';
   readonly lastLogIndex: LogIndex;
   readonly lastLogTerm: Term;
-  /** Sent because of TimeoutNow: answered even by members that hear from a leader (§4.2.3, §3.10). */
+  /** The election was triggered by TimeoutNow, so even members with a live leader respond (§4.2.3, §3.10). */
   readonly leadershipTransfer: boolean;
 }
 
 export interface RequestVoteResult extends Envelope {
   readonly kind: 'requestVoteResult';
   readonly voteGranted: boolean;
-  /** `undefined` when it is granted. */
+  /** `undefined` if the vote is granted. */
   readonly refusal: VoteRefusal | undefined;
 }
 
-/** AppendEntries RPC (Figure 2) with entries; the empty one is `heartbeat`. */
+/** AppendEntries RPC (Figure 2). Heartbeats are a separate message, `Heartbeat`. */
 export interface AppendEntries extends Envelope {
   readonly kind: 'appendEntries';
   readonly prevLogIndex: LogIndex;
@@ -59,62 +61,60 @@ export interface AppendEntries extends Envelope {
 }
 
 /**
- * Sent when the follower's log, durably, matches through `matchIndex` (success), or where it does not
- * (otherwise).
+ * Reports that the follower's log durably matches through `matchIndex` (success), or that it does not match
+ * there.
  */
 export interface AppendEntriesResult extends Envelope {
   readonly kind: 'appendEntriesResult';
   readonly success: boolean;
-  /**
-   * On success the last index known to match and durable; otherwise the request's prevLogIndex that was
-   * refused.
-   */
+  /** On success, the last index known to match and be durable. On failure, the rejected prevLogIndex. */
   readonly matchIndex: LogIndex;
   /**
-   * On failure: an index at or below which the logs may agree, and the follower's term there (§5.3); never
-   * below what the follower knows to be committed. Else 0.
+   * On failure, the highest index at which the logs may match, never below the follower's commit index;
+   * `hintTerm` is the follower's term there (§5.3). Both are 0 on success.
    */
   readonly hintIndex: LogIndex;
   readonly hintTerm: Term;
 }
 
-/** Asserts leadership, opens a ReadIndex round, and tells how far the receiver may commit. */
+/** Asserts leadership, starts a ReadIndex round and carries the commit index. */
 export interface Heartbeat extends Envelope {
   readonly kind: 'heartbeat';
-  /**
-   * Capped at what the leader knows to match on this follower, so that a divergent tail is never committed.
-   */
+  /** Capped at this follower's matchIndex, so that a conflicting tail is never committed. */
   readonly leaderCommit: LogIndex;
   /**
-   * Grows by one with each broadcast of a leader in its term; its acknowledgement confirms all reads up to
-   * it.
+   * Increases by one with each round in the leader's term. Acknowledging a round also acknowledges all
+   * earlier ones.
    */
   readonly round: number;
 }
 
 export interface HeartbeatResult extends Envelope {
   readonly kind: 'heartbeatResult';
-  /** Of the heartbeat answered; 0, which acknowledges nothing, when that one was of an earlier term. */
+  /** The heartbeat's round. 0, which acknowledges nothing, if the heartbeat had a stale term. */
   readonly round: number;
-  /** What the follower knows to be committed, and the term of that entry: the leader must hold the same. */
+  /** The follower's commit index and the term of that entry. The leader's log must match. */
   readonly commitIndex: LogIndex;
   readonly commitTerm: Term;
-  /** For so long from now the sender helps nobody else to lead, ms (lease.ts); absent: no promise. */
+  /** The duration of the sender's lease promise, from now (lease.ts). Absent if it makes none. */
   readonly promisedMs?: number | undefined;
 }
 
-/** The leader does not hold what the receiver said to be committed (contradictions.ts). */
+/**
+ * Notifies a member that the leader lacks an entry which the member reported as committed
+ * (contradictions.ts).
+ */
 export interface HistoryDiffers extends Envelope {
   readonly kind: 'historyDiffers';
   readonly index: LogIndex;
-  /** Of the leader's entry at `index`; 0: its log ends before that. */
+  /** The term of the leader's entry at `index`; 0 if its log is shorter. */
   readonly leaderTerm: Term;
 }
 
-/** A follower asks where it must have applied to, to answer the reads it carries (§6.4). */
+/** A follower asks for the index that it must apply before it serves its pending reads (§6.4). */
 export interface ReadIndexRequest extends Envelope {
   readonly kind: 'readIndex';
-  /** The follower's own number of the request, unique within its process; not in any order. */
+  /** Chosen by the follower. Unique within its process, but not ordered. */
   readonly requestId: number;
 }
 

@@ -1,7 +1,6 @@
-// Collects what one step puts out, and hands it over. The arrays belong to the caller afterwards; what stayed
-// empty is one shared, frozen array, so that a step that does little allocates little. What promises
-// something (a vote, an acknowledgement of entries) always waits for the disk; what promises nothing leaves
-// at once, but never while the term that it speaks of is not yet on disk.
+// Collects the output of one step. The caller owns the returned arrays; empty ones share one frozen array, so
+// small steps allocate little. Votes and entry acknowledgements always wait for the disk. Other messages are
+// sent immediately, but never before their term is durable.
 
 import type {
   ConfirmedRead,
@@ -32,17 +31,17 @@ export class OutputCollector {
   private reads: ConfirmedRead[] | undefined;
   private readsFailed: number[] | undefined;
 
-  /** Whether the log changed in this step, so that the step needs a unit of the disk. */
+  /** Whether the log changed in this step, which then needs a WAL write. */
   get changesLog(): boolean {
     return this.entries.length > 0 || this.truncateSuffix !== undefined;
   }
 
-  /** For messages that promise nothing that is not durable. */
+  /** For messages that depend only on state that is already durable. */
   send(message: Message): void {
     (this.messages ??= []).push(message);
   }
 
-  /** For messages that promise what this step, or an earlier one, puts out for the disk. */
+  /** For messages that depend on a WAL write of this or an earlier step. */
   sendAfterPersist(message: Message): void {
     (this.messagesAfterPersist ??= []).push(message);
   }
@@ -52,7 +51,7 @@ export class OutputCollector {
     this.entries = this.entries.length === 0 ? entries : [...this.entries, ...entries];
   }
 
-  /** Entries for the state machine, after those of earlier calls. */
+  /** Queues entries for the state machine, after those of earlier calls. */
   commit(entries: readonly LogEntry[]): void {
     this.committed = this.committed.length === 0 ? entries : [...this.committed, ...entries];
   }
@@ -73,9 +72,7 @@ export class OutputCollector {
     (this.readsFailed ??= []).push(requestId);
   }
 
-  /**
-   * Everything collected since the last call, with what must become durable and when the next timeout is due.
-   */
+  /** Returns the collected output and resets the collector. */
   take(persist: Persist | undefined, hardState: HardState | undefined, deadlineMs: number): Output {
     const output: Mutable<Output> = {
       entries: this.entries,
@@ -112,14 +109,14 @@ export class OutputCollector {
   }
 }
 
-/** What of a member's state decides when its results may leave. */
+/** The part of a member's state that determines when a response may be sent. */
 interface ResultSender {
   readonly units: UnitQueue;
   readonly currentTerm: Term;
   readonly output: OutputCollector;
 }
 
-/** Sends a result that promises no more than this member's currentTerm. */
+/** Sends a response that depends only on currentTerm being durable. */
 export function sendResult(sender: ResultSender, message: Message): void {
   if (sender.units.durableTerm === sender.currentTerm) sender.output.send(message);
   else sender.output.sendAfterPersist(message);

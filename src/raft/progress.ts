@@ -1,12 +1,13 @@
-// What a leader knows of one follower's log, and how it sends to it. Three modes:
-//   probe      it is not known where the logs agree: one message, then wait for an answer or a heartbeat's;
-//   replicate  they agree through matchIndex: messages are sent ahead of their acknowledgements, nextIndex
-//              moves when a message leaves, and a window bounds what is in flight (dissertation §10.2.2);
-//   snapshot   the follower has said that it needs an entry that the log does not hold any more: nothing is
-//              sent until it has what it needs from elsewhere, or that has failed.
-// What is not known is asked: mode `snapshot` begins with the follower's own answer, never with a guess.
-// Every change of mode is a method here. It sends nothing itself. Source: Figure 2 (nextIndex[],
-// matchIndex[]); the modes are those of etcd's raft.
+// A leader's replication state for one follower. It has three modes, as in etcd's raft:
+// - `probe`: the match point is unknown. The leader sends one message and waits for its response or a
+//   heartbeat response.
+// - `replicate`: the logs match through matchIndex. Messages are pipelined, nextIndex advances on send, and a
+//   window bounds what is in flight (dissertation §10.2.2).
+// - `snapshot`: the follower needs an entry that was truncated. No entries are sent until the snapshot
+//   transfer ends. Only the follower's own rejection starts this mode, never a guess.
+//
+// All mode changes are methods of this class, which sends nothing itself. Source: Figure 2 (nextIndex[],
+// matchIndex[]).
 
 import { assert } from '../base/assert.js';
 import { ByteWindow } from './byte-window.js';
@@ -22,7 +23,7 @@ export interface WindowLimits {
   readonly inFlightMessagesMax: number;
 }
 
-/** Where the leader's log begins and ends, now. */
+/** A live view of the bounds of the leader's log. */
 export interface LogBounds {
   readonly baseIndex: LogIndex;
   readonly lastIndex: LogIndex;
@@ -30,18 +31,18 @@ export interface LogBounds {
 
 export class Progress {
   readonly peer: NodeId;
-  /** When the last message in this term came from the peer, ms of the core's time; at first when it began. */
+  /** When the peer's last message in this term arrived. Initially the time when tracking began. */
   heardMs: number;
-  /** It has sent one to this leader. */
+  /** Whether the peer has sent any message to this leader. */
   hasAnswered = false;
   /** The peer has applied at least this much, as reported since its link last opened; 0 when unknown. */
   appliedIndex: LogIndex = 0;
   readonly roundTrip = new RoundTrip();
-  /** How far a lease may count on the peer. */
+  /** The start of the peer's latest lease promise. */
   readonly promises = new PromiseTimes();
   /** The highest heartbeat round of this leader that the peer has acknowledged. */
   acknowledgedRound = 0;
-  /** The highest commit index that was sent to the peer; only to know whether it is worth telling again. */
+  /** The highest commit index sent to the peer. Used only to skip redundant commit notices. */
   commitIndexSent: LogIndex = 0;
   /** AppendEntries with entries, sent in mode `replicate` and not acknowledged. */
   readonly inFlight = new ByteWindow();
@@ -54,7 +55,7 @@ export class Progress {
 
   /**
    * "for each server, index of the next log entry to send to that server (initialized to leader last log
-   * index + 1)". `log`: the leader's, looked at whenever its bounds matter.
+   * index + 1)". `log` is the leader's live log.
    */
   constructor(peer: NodeId, log: LogBounds, nowMs: number) {
     this.peer = peer;
@@ -67,30 +68,30 @@ export class Progress {
     return this.currentMode;
   }
 
-  /** The peer's log, durably, agrees through here. Invariant: 0 <= matchIndex < nextIndex. */
+  /** The peer's log durably matches through this index. Invariant: 0 <= matchIndex < nextIndex. */
   get matchIndex(): LogIndex {
     return this.match;
   }
 
   /**
-   * The next entry to send. Invariant: above the log's base, so that the entry before it can be named; in
-   * mode `snapshot` at or below it.
+   * The next entry to send. Invariant: it is above the log's base, so that prevLogTerm is known, except in
+   * mode `snapshot`, where it is at or below the base.
    */
   get nextIndex(): LogIndex {
     return this.next;
   }
 
-  /** How often the peer has lost what it acknowledged: only then does matchIndex go back. */
+  /** How many times the peer has lost acknowledged entries. Only such a reset lowers matchIndex. */
   get resetCount(): number {
     return this.resets;
   }
 
-  /** Whether something was sent ahead that is not acknowledged. */
+  /** Whether any pipelined entries are unacknowledged. */
   get isBehindSent(): boolean {
     return this.currentMode === 'replicate' && this.match + 1 < this.next;
   }
 
-  /** Whether a message whose first entry has `bytes` may leave now. */
+  /** Whether a message whose first entry has `bytes` may be sent now. */
   canSend(bytes: number, limits: WindowLimits): boolean {
     if (this.currentMode === 'snapshot') return false;
     if (this.currentMode === 'probe') return !this.probeUnanswered;
@@ -101,7 +102,7 @@ export class Progress {
     );
   }
 
-  /** A message with entries through `lastIndex` left. */
+  /** Records that entries through `lastIndex` were sent. */
   sent(lastIndex: LogIndex, bytes: number): void {
     assert(
       this.currentMode !== 'snapshot',
@@ -116,14 +117,14 @@ export class Progress {
     this.inFlight.push(lastIndex, bytes);
   }
 
-  /** A message without entries left as a probe. */
+  /** Records that an empty probe was sent. */
   sentProbe(): void {
     this.probeUnanswered = true;
   }
 
   /**
-   * The peer acknowledged everything through `matchIndex`. Old and repeated ones are harmless. True when it
-   * is news.
+   * Records an acknowledgement through `matchIndex`, and returns whether it advanced the match. Stale and
+   * duplicate ones are harmless.
    */
   acknowledged(matchIndex: LogIndex): boolean {
     const isNews = matchIndex > this.match;
@@ -132,19 +133,18 @@ export class Progress {
       this.next = Math.max(this.next, matchIndex + 1);
       this.inFlight.releaseThrough(matchIndex);
     }
-    // An answer to a probe that only confirms what was known also ends the probing; so does any that lets the
-    // log go on where the peer's ends, in mode `snapshot` too. What confirms less is the answer to something
-    // older: what the peer needs is still to be found out, or still not in the log.
+    // Replication resumes, even from mode `snapshot`, if the response confirms at least the known match and
+    // the log still continues from there. A lower index responds to an older request, so the match point is
+    // still unknown or still truncated.
     const isAnswer = matchIndex >= this.match && matchIndex >= this.log.baseIndex;
     if (this.currentMode !== 'replicate' && isAnswer) this.becomeReplicate();
     return isNews;
   }
 
   /**
-   * The peer's log does not agree at `rejectedIndex`, and may agree at or below `agreeIndex`. "If
-   * AppendEntries fails because of log inconsistency: decrement nextIndex and retry" (Figure 2), never to or
-   * below what it acknowledged. False when the refusal is old: its request was overtaken. If the log does not
-   * hold the entry that the peer needs, the mode is `snapshot` after it.
+   * Records a mismatch at `rejectedIndex`; the logs may match at or below `agreeIndex`. "If AppendEntries
+   * fails because of log inconsistency: decrement nextIndex and retry" (Figure 2), but never to matchIndex or
+   * below. Enters mode `snapshot` if the needed entry was truncated. Returns false for a stale rejection.
    */
   rejected(rejectedIndex: LogIndex, agreeIndex: LogIndex): boolean {
     if (this.currentMode === 'snapshot' || rejectedIndex <= this.match) return false;
@@ -156,37 +156,37 @@ export class Progress {
   }
 
   /**
-   * What is in flight may be lost: find out from what is known to match. Where the log does not begin there,
-   * nothing says that the peer has no more than that: ask at the log's end, as a new leader does.
+   * Probes from matchIndex, because messages in flight may be lost. If that index was truncated, the peer may
+   * still have more, so this probes at the end of the log, as a new leader does.
    */
   becomeProbe(): void {
     this.enter('probe', this.match >= this.log.baseIndex ? this.match + 1 : this.log.lastIndex + 1);
   }
 
-  /** Do not send before something is heard from the peer again. A snapshot under way is left to its end. */
+  /** Stops sending until the peer responds again. A snapshot transfer continues. */
   pause(): void {
     if (this.currentMode === 'snapshot') return;
     this.becomeProbe();
     this.probeUnanswered = true;
   }
 
-  /** The peer is there: a probe that was sent may be sent again. */
+  /** Allows another probe, because the peer has proved to be alive. */
   resumeProbe(): void {
     this.probeUnanswered = false;
   }
 
-  /** The log's base has moved: what was next may not be there any more. Then the peer has to be asked. */
+  /** Handles a move of the log's base. If nextIndex was truncated, probes the peer again. */
   logTruncated(): void {
     if (this.currentMode === 'snapshot' || this.next > this.log.baseIndex) return;
-    // A peer of which nothing is heard stays paused.
+    // A silent peer stays paused.
     const isWaiting = this.currentMode === 'probe' && this.probeUnanswered;
     this.enter('probe', this.log.lastIndex + 1);
     this.probeUnanswered = isWaiting;
   }
 
   /**
-   * The snapshot's sending has ended: ask where the peer's log ends now, or, if it failed, when something is
-   * heard from it again.
+   * Probes the peer after a snapshot transfer: immediately if it succeeded, and otherwise when the peer next
+   * responds.
    */
   snapshotEnded(installed: boolean): void {
     if (this.currentMode !== 'snapshot') return;
@@ -195,8 +195,8 @@ export class Progress {
   }
 
   /**
-   * The peer has lost what it acknowledged. What it said of terms stays true: it was in this term when it
-   * acknowledged a round.
+   * Forgets the peer's log after it lost acknowledged entries. Acknowledged rounds stay valid, because the
+   * peer was in this term at the time.
    */
   reset(): void {
     this.resets++;

@@ -1,11 +1,13 @@
-// From when on a follower's promise to its leader counts: from when the heartbeat left that it answers, never
-// from when the answer came ("start + election timeout / clock drift bound", dissertation §6.4.1). One
-// heartbeat is followed at a time, so that it costs nothing to keep.
+// Tracks when a follower's lease promise starts. It counts from when the heartbeat was sent, never from when
+// the response arrived ("start + election timeout / clock drift bound", dissertation §6.4.1). Only one
+// heartbeat is tracked at a time, so the state has constant size.
 
 export class PromiseTimes {
-  /** When the last heartbeat left that a promise is known to have followed, ms. */
+  /** The send time of the latest heartbeat that is known to precede a promise. */
   fromMs = -Infinity;
-  /** The last round that was followed; a repetition of it is not, whose answer could be to the first. */
+  /**
+   * The last round tracked. A resend of it is not tracked, because the response could be to the first copy.
+   */
   private round = 0;
   private sentMs = 0;
   private isAwaited = false;
@@ -17,7 +19,7 @@ export class PromiseTimes {
     this.isAwaited = true;
   }
 
-  /** A heartbeat of `round` was answered with a promise that is long enough. */
+  /** Records a response to `round` that carries a long enough promise. */
   promised(round: number): void {
     if (!this.isAwaited || round < this.round) return;
     this.fromMs = this.sentMs;

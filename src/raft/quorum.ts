@@ -1,22 +1,21 @@
-// Majorities, of one set of voters or of two at once. During joint consensus "agreement (for elections and
-// entry commitment) requires separate majorities from both the old and new configurations" (dissertation
-// §4.3); a set that unites both would let two leaders be elected. Pure functions; they never
-// look at who is alive.
+// Pure quorum functions for simple and joint configurations. During joint consensus "agreement (for elections
+// and entry commitment) requires separate majorities from both the old and new configurations" (dissertation
+// §4.3). A majority of their union could elect two leaders.
 
 import { assert } from '../base/assert.js';
 import type { Configuration, NodeId } from './types.js';
 
-/** Votes as they came in: true granted, false refused, absent not known. Only those of voters are counted. */
+/** The votes received: true if granted, false if rejected, absent if unknown. Only voters are counted. */
 export type Votes = ReadonlyMap<NodeId, boolean>;
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** Whether `node` votes in the configuration, or in the outgoing one while a change is under way. */
+/** Whether `node` is a voter, in either half of a joint configuration. */
 export function isVoter(configuration: Configuration, node: NodeId): boolean {
   return configuration.voters.includes(node) || (configuration.outgoingVoters?.includes(node) ?? false);
 }
 
-/** Whether `node` has any part in the configuration. */
+/** Whether `node` is a voter or a learner. */
 export function isMember(configuration: Configuration, node: NodeId): boolean {
   return isVoter(configuration, node) || configuration.learners.includes(node);
 }
@@ -40,8 +39,9 @@ export function voteResult(configuration: Configuration, votes: Votes): VoteResu
 }
 
 /**
- * The largest value that a quorum has reached, where `valueOf` is what each voter has reached: the commit
- * index from match indexes, the confirmed round from acknowledged rounds, the time a quorum was heard from.
+ * The largest value that a quorum has reached, given each voter's value. It derives the commit index from
+ * match indexes, the confirmed round from acknowledged rounds, and the time of the last contact with a
+ * quorum.
  */
 export function quorumValue(configuration: Configuration, valueOf: (node: NodeId) => number): number {
   const incoming = majorityValue(configuration.voters, valueOf);
@@ -64,7 +64,7 @@ function majorityResult(voters: readonly NodeId[], votes: Votes): VoteResult {
 
 function majorityValue(voters: readonly NodeId[], valueOf: (node: NodeId) => number): number {
   assert(voters.length > 0, 'a configuration without voters has no majority');
-  // Sorted by insertion, the largest first: `sort` takes longer to begin than this to end.
+  // Descending insertion sort. For so few values it beats the setup cost of `sort`.
   const values = voters.map(valueOf);
   for (let next = 1; next < values.length; next++) {
     const value = values[next] as number;

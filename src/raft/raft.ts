@@ -1,6 +1,6 @@
-// One member of the consensus group. `step` takes one input and returns what is to be done about it; io.ts is
-// the contract of both. Synchronous, without clock, IO or any randomness but the seed's: the same inputs give
-// the same outputs, always. The rules are in the files of their concerns; here they meet.
+// `Raft` is one member of a Raft group. `step` takes one input and returns the actions to perform; io.ts
+// defines both. It is synchronous and deterministic, with no clock, no IO and only seeded randomness. This
+// file dispatches inputs to the files that implement the rules.
 
 import { assert, assertNever } from '../base/assert.js';
 import { Prng } from '../base/prng.js';
@@ -33,31 +33,25 @@ export interface RaftOptions {
   readonly nodeId: NodeId;
   readonly config: RaftConfig;
   /**
-   * The one that `appliedIndex` was reached with: at least one voter. A node that is not in it follows and
-   * answers, and never campaigns.
+   * The configuration as of `appliedIndex`, with at least one voter. A node outside it follows and responds,
+   * but never campaigns.
    */
   readonly configuration: Configuration;
-  /** Of the entry that it came with; 0, the default: the formation. */
+  /** The log index of `configuration`. The default, 0, means the bootstrap configuration. */
   readonly configurationIndex?: LogIndex;
-  /**
-   * Reads the payload of an entry with a configuration, which was checked before it came here. Absent where
-   * the members never change.
-   */
+  /** Decodes an already validated configuration entry. May be omitted if the membership never changes. */
   readonly readConfiguration?: (payload: Uint8Array) => Configuration;
   readonly recovered: RecoveredState;
-  /** What the state machine holds already; in the recovered baseIndex .. lastIndex. */
+  /** The last index that the state machine holds; within the recovered baseIndex .. lastIndex. */
   readonly appliedIndex: LogIndex;
   /**
-   * The log may have lost entries that this member acknowledged (its disk was damaged): it neither votes nor
-   * stands for election until `caughtUp`. Default false.
+   * The log may have lost acknowledged entries through disk corruption, so the member neither votes nor
+   * campaigns until `caughtUp`. Default false.
    */
   readonly isCatchingUp?: boolean;
-  /**
-   * Leaders may answer reads by a lease (lease.ts). Elections after the death of a leader take longer for it.
-   * Default false.
-   */
+  /** Enables lease reads (lease.ts), at the cost of slower failover. Default false. */
   readonly leaderLease?: boolean;
-  /** Of this process alone: members with equal seeds split their votes. */
+  /** Must be unique to this process: members with equal seeds keep splitting the vote. */
   readonly seed: number;
   /** Monotonic ms; no input is earlier. */
   readonly now: number;
@@ -69,28 +63,33 @@ export interface PeerProgress {
   readonly mode: ProgressMode;
   readonly matchIndex: LogIndex;
   readonly nextIndex: LogIndex;
-  /** A lower bound of what it has applied; 0 when unknown. */
+  /** A lower bound of the peer's applied index; 0 if unknown. */
   readonly appliedIndex: LogIndex;
-  /** How often it has lost what it acknowledged (`peerReset`); only with that does matchIndex go back. */
+  /** How many times the peer has lost acknowledged entries (`peerReset`). Only that lowers matchIndex. */
   readonly resetCount: number;
   readonly inFlightMessages: number;
   readonly inFlightBytes: number;
   /**
-   * Time of the last message from it in this term, ms in the core's time; before the first, of the election.
+   * When the peer's last message in this term arrived, on the core's clock. Initially the time of the
+   * election.
    */
   readonly heardMs: number;
-  /** There was one. */
+  /** Whether the peer has sent any message in this term. */
   readonly hasAnswered: boolean;
-  /** From a heartbeat to its answer, ms, smoothed; `undefined` before the first. */
+  /** The smoothed heartbeat round-trip time; `undefined` before the first response. */
   readonly roundTripMs?: number | undefined;
 }
 
 /**
- * Of entries that nobody is known to need: for followers that are a moment behind when this one is elected.
+ * Cache kept for entries with no known consumer. It serves followers that lag slightly when this member is
+ * elected.
  */
 const spentBytesMax = 2 * 1_048_576;
 
-/** Entries through here were given to the state machine, and all followers have them if this member leads. */
+/**
+ * The index through which entries were handed to the state machine and, on a leader, replicated to all
+ * followers.
+ */
 function spentThrough({ apply, role }: RaftState): LogIndex {
   let through = apply.handedOutIndex;
   if (role.name !== 'leader') return through;
@@ -102,8 +101,8 @@ export class Raft {
   private readonly state: RaftState;
 
   /**
-   * Starts as a follower. Feed `timeout` once after it to get what is committed and not yet applied; else it
-   * comes with the first output. Throws `AssertionError` when what was recovered contradicts itself.
+   * Starts as a follower. Feed one `timeout` afterwards to get the committed but unapplied entries; otherwise
+   * they come with the first output. Throws `AssertionError` if the recovered state is inconsistent.
    */
   constructor(options: RaftOptions) {
     const { nodeId, config, configuration, recovered, appliedIndex, now } = options;
@@ -129,8 +128,8 @@ export class Raft {
       takeOverUntilMs: -Infinity,
       waitingReads: [],
     };
-    // Whatever was applied was committed, and so was what the log begins after; the recorded commit index is
-    // a lower bound, and may be of entries that were never written when it was recorded with them.
+    // Applied entries and the log's base are committed. The persisted commit index is a lower bound, but may
+    // refer to entries of the same WAL write that never reached the disk.
     const committed = Math.max(recovered.hardState.commitIndex, appliedIndex, log.baseIndex);
     const commitIndex = Math.min(log.lastIndex, committed);
     this.state = {
@@ -151,7 +150,7 @@ export class Raft {
       votedFor: recovered.hardState.votedFor,
       isCatchingUp: options.isCatchingUp ?? false,
       leaderLease: options.leaderLease ?? false,
-      // What an earlier process of this member promised is not known here.
+      // Assume that the previous process made a lease promise just before it stopped.
       promisedUntilMs: options.leaderLease === true ? now + config.electionTimeoutMsMin : -Infinity,
       yieldsUntilMs: undefined,
       hardStateChanged: false,
@@ -162,16 +161,15 @@ export class Raft {
     const later = recovered.log.configurations?.filter(({ index }) => index > appliedIndex);
     noteAppended(this.state, later ?? []);
     this.state.configurations.commitThrough(commitIndex);
-    // A member that is alone waits for nobody.
+    // The only member of a cluster campaigns immediately.
     const isAlone = canCampaign(this.state) && peersOf(this.state.configuration, nodeId).length === 0;
     if (!isAlone) role.electionDeadlineMs = firstElectionDeadlineMs(this.state);
     log.evict(config.entryCacheBytesMax);
   }
 
   /**
-   * Processes one input, wholly. Throws `PROTOCOL` for a message that breaks the protocol: nothing has
-   * changed then, and the link it came from should be closed. Throws `AssertionError` when kvorum is broken:
-   * stop the node.
+   * Processes one input. Throws `PROTOCOL` for an invalid message: the state is unchanged, and the caller
+   * should close that link. Throws `AssertionError` on a bug: the caller must stop the node.
    */
   step(input: Input): Output {
     const { state } = this;
@@ -241,12 +239,12 @@ export class Raft {
     return this.state.role.name;
   }
 
-  /** Of currentTerm, as far as this node knows; itself when it leads. */
+  /** The leader of currentTerm, if known. It may be this node. */
   get leaderId(): NodeId | undefined {
     return leaderIdOf(this.state);
   }
 
-  /** When a follower last heard from its leader, ms; -Infinity for anybody else. */
+  /** When a follower last heard from its leader; -Infinity in other roles. */
   get leaderHeardMs(): number {
     const { role } = this.state;
     return role.name === 'follower' ? role.leaderHeardMs : -Infinity;
@@ -269,17 +267,17 @@ export class Raft {
     return this.state.apply.appliedIndex;
   }
 
-  /** The last entry that was in `committed`. */
+  /** The index of the last entry returned in `committed`. */
   get handedOutIndex(): LogIndex {
     return this.state.apply.handedOutIndex;
   }
 
-  /** Entries through here are not in the log any more; the state machine's store holds what they did. */
+  /** Entries through this index have been truncated. The store holds their effects. */
   get baseIndex(): LogIndex {
     return this.state.log.baseIndex;
   }
 
-  /** Of the entry at baseIndex; 0 when the log begins at 1. */
+  /** The term of the entry at baseIndex; 0 if the log starts at 1. */
   get baseTerm(): Term {
     return this.state.log.baseTerm;
   }
@@ -297,18 +295,18 @@ export class Raft {
     return this.state.log.durableIndex;
   }
 
-  /** Since when one unit has been with the disk, ms of the core's time; `undefined` when none is. */
+  /** When the WAL write in progress started, on the core's clock; `undefined` if the disk is idle. */
   get diskBusySinceMs(): number | undefined {
     const { underWaySinceMs } = this.state.units;
     return underWaySinceMs === Infinity ? undefined : underWaySinceMs;
   }
 
-  /** The longest that the disk took for a unit in the last 5 to 10 s, ms; 0 when it had nothing to do. */
+  /** The slowest WAL write of the last 5 to 10 s; 0 if there was none. */
   get slowestSyncMs(): number {
     return this.state.units.slowestSync.recentMs(this.state.now);
   }
 
-  /** What the voter answered when it was asked for its vote last, since there was a leader; for people. */
+  /** The voter's response to the latest vote request since the last known leader. For diagnostics. */
   answerOf(peer: NodeId): VoterAnswer | undefined {
     return this.state.refusals.of(peer);
   }
@@ -332,22 +330,25 @@ export class Raft {
     return this.state.isCatchingUp;
   }
 
-  /** Whether this leader hands its leadership over and takes no proposals meanwhile. */
+  /** Whether a leadership transfer is in progress. Proposals are rejected meanwhile. */
   get isTransferring(): boolean {
     return this.state.role.name === 'leader' && this.state.role.transfer !== undefined;
   }
 
-  /** Whether this member leads and nobody else can lead yet at `nowMs`, as far as clocks can tell. */
+  /** Whether this member holds the leader lease at `nowMs`. */
   holdsLease(nowMs: number): boolean {
     return holdsLease(this.state, nowMs);
   }
 
-  /** The one in effect: the newest of the log. Another object when it is another one. */
+  /**
+   * The configuration in effect, which is the latest in the log. Its object identity changes with the
+   * configuration.
+   */
   get configuration(): Configuration {
     return this.state.configuration;
   }
 
-  /** Of the entry that it came with; 0: the formation. */
+  /** The log index of `configuration`; 0 for the bootstrap configuration. */
   get configurationIndex(): LogIndex {
     return this.state.configurations.latestIndex;
   }
@@ -407,7 +408,7 @@ export class Raft {
     if (state.role.name === 'leader') receiveEntriesToSend(state, state.role, reader.peer, entries);
   }
 
-  /** What was in flight on an earlier link is lost. */
+  /** Messages in flight on the previous link are lost. */
   private peerUp(peer: NodeId): void {
     const { role } = this.state;
     if (role.name === 'leader') role.progress.get(peer)?.becomeProbe();
@@ -424,7 +425,7 @@ export class Raft {
     else noteLinkDown(state, peer);
   }
 
-  /** What follows from whatever the input changed, once for all of it; then the output. */
+  /** Does the follow-up work common to all inputs, once per step, and returns the output. */
   private settle(): Output {
     const { state } = this;
     state.configurations.commitThrough(state.commitIndex);

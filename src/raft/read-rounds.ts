@@ -1,12 +1,12 @@
-// ReadIndex requests that wait at a leader: first to join a round of heartbeats, then for that round to be
-// acknowledged by a quorum. A read never joins a round that was already sent: its acknowledgement may be
-// older than the read, from before the leader was deposed. One round serves all that joined it. Source:
+// Queues ReadIndex requests on a leader. A request first waits to join a heartbeat round, and then for a
+// quorum to acknowledge that round. It never joins a round already sent, whose acknowledgements could predate
+// both the read and the leader's deposition. One round serves all requests that joined it. Source:
 // dissertation §6.4.
 
 import type { LogIndex, NodeId } from './types.js';
 
 export interface ReadRequest {
-  /** The node whose read it is: the leader itself or a follower that asked. */
+  /** The node that serves the read: the leader itself or a follower. */
   readonly from: NodeId;
   readonly requestId: number;
 }
@@ -19,11 +19,14 @@ interface ReadBatch {
 
 export class ReadRounds {
   private joining: ReadRequest[] = [];
-  /** Ascending in round and in readIndex. At most one more than rounds since a quorum was last heard from. */
+  /**
+   * Ascending by round and readIndex. Holds at most one batch per round since the last quorum contact, plus
+   * one.
+   */
   private batches: ReadBatch[] = [];
   private waiting = 0;
 
-  /** Requests that wait. */
+  /** The number of waiting requests. */
   get count(): number {
     return this.waiting;
   }
@@ -32,7 +35,7 @@ export class ReadRounds {
     return this.joining.length > 0;
   }
 
-  /** Whether some reads wait for a round that was sent. */
+  /** Whether any reads wait for a round in flight. */
   get isRoundOpen(): boolean {
     return this.batches.length > 0;
   }
@@ -43,8 +46,7 @@ export class ReadRounds {
   }
 
   /**
-   * The round is about to be sent: all that wait to join are answered with `readIndex` once it is
-   * acknowledged.
+   * Assigns the queued requests to the round about to be sent. They get `readIndex` once it is acknowledged.
    */
   joinRound(round: number, readIndex: LogIndex): void {
     if (this.joining.length === 0) return;
@@ -53,8 +55,8 @@ export class ReadRounds {
   }
 
   /**
-   * Calls `answer` for each request whose round is at or below the round confirmed for the node that asked,
-   * and forgets it. `confirmedFor` counts the asking node's request as its own acknowledgement.
+   * Removes each request whose round is confirmed for its node, and calls `answer` for it. `confirmedFor`
+   * counts the request itself as that node's acknowledgement.
    */
   release(
     confirmedFor: (from: NodeId) => number,
@@ -78,7 +80,7 @@ export class ReadRounds {
     this.batches = this.batches.filter((batch) => batch.requests.length > 0);
   }
 
-  /** The requests of `from` that still wait. */
+  /** The ids of the waiting requests from `from`. */
   requestsOf(from: NodeId): number[] {
     const requests = [...this.batches.flatMap((batch) => batch.requests), ...this.joining];
     return requests.filter((request) => request.from === from).map((request) => request.requestId);

@@ -1,6 +1,7 @@
-// ReadIndex: where a node must have applied to before it may answer a linearizable read. The leader fixes the
-// index, then makes sure that it still was the leader after the read arrived; followers ask it. Any number of
-// reads share one round of heartbeats. Reads need no clock and no disk. Source: Raft dissertation §6.4.
+// ReadIndex: finds the index that a node must apply before it serves a linearizable read. The leader records
+// its commit index and then confirms that it was still the leader after the read arrived. Followers ask the
+// leader. Any number of reads share one heartbeat round, and neither clock nor disk is involved. Source: Raft
+// dissertation §6.4.
 
 import { commitThrough } from './append-entries.js';
 import { contradictsCommitted } from './contradictions.js';
@@ -15,8 +16,8 @@ import type { Follower, Leader, RaftState } from './state.js';
 import type { LogIndex, NodeId } from './types.js';
 
 /**
- * Reads of this node wait for a ReadIndex. Fails at once without a leader, or over `readsMax`. `mayUseLease`:
- * a leader that holds its lease asks nobody (§6.4.1).
+ * Requests a ReadIndex for local reads. Fails immediately without a leader or above `readsMax`. With
+ * `mayUseLease`, a leader that holds its lease skips the round (§6.4.1).
  */
 export function readIndex(state: RaftState, requestId: number, mayUseLease: boolean): void {
   const { role, config, output } = state;
@@ -38,44 +39,44 @@ export function readIndex(state: RaftState, requestId: number, mayUseLease: bool
   askLeader(state, role, requestId);
 }
 
-/** A follower's reads. Precondition: the message's term is currentTerm, the sender a peer of this leader. */
+/**
+ * Handles a follower's request. Precondition: the message's term is currentTerm, and the leader tracks the
+ * sender.
+ */
 export function handleReadIndexRequest(state: RaftState, leader: Leader, message: ReadIndexRequest): void {
   const request = { from: message.from, requestId: message.requestId };
-  // The follower was in this term when it asked, after its reads had arrived: its request acknowledges this
-  // leader for them. Where that makes a quorum no round is needed.
+  // The follower was in this term when it sent the request, after its reads arrived, so the request counts as
+  // its acknowledgement. If that completes a quorum, no round is needed.
   const isQuorum = confirmedRound(state, leader, message.from) === Infinity;
   if (isQuorum && hasCommittedInTerm(state)) answer(state, request, state.commitIndex);
-  // Over the limit it is dropped: the follower asks again with the next heartbeat.
+  // Above the limit the request is dropped. The follower retries on the next heartbeat.
   else if (leader.reads.count < state.config.readsMax) leader.reads.add(request);
 }
 
-/** The leader's answer. It stands for all reads that this node asked for before the one it names. */
+/** Handles the leader's response, which also covers all earlier requests from this node. */
 export function handleReadIndexResult(state: RaftState, message: ReadIndexResult): void {
   const { role } = state;
   if (role.name !== 'follower' || role.leaderId !== message.from) return;
-  // A leader answers once it has committed in its own term: the entry at readIndex is of that term.
+  // A leader responds only after committing in its own term, so the entry at readIndex has that term.
   if (contradictsCommitted(state, message.from, message.readIndex, message.term)) return;
   const { waitingReads } = role;
-  // A request that does not wait was answered before, or asked by an earlier process of this node: its
-  // index may be older than the reads that wait now.
+  // Ignore an unknown id. It is a duplicate or belongs to an earlier process, so its index may be older than
+  // the waiting reads.
   const answered = waitingReads.indexOf(message.requestId) + 1;
   for (const requestId of waitingReads.splice(0, answered)) {
     state.output.confirmRead({ requestId, readIndex: message.readIndex });
   }
-  // The leader has committed through readIndex: no need to wait for a heartbeat to say so.
+  // The leader has committed through readIndex, so there is no need to wait for a heartbeat.
   commitThrough(state, Math.min(message.readIndex, role.verifiedIndex));
 }
 
-/**
- * The leader is there, and some requests are not answered: the last one stands for all, should it have been
- * lost.
- */
+/** Resends the latest pending request in case it was lost. Its response covers the earlier ones. */
 export function repeatReadRequest(state: RaftState, follower: Follower): void {
   const requestId = follower.waitingReads.at(-1);
   if (requestId !== undefined) askLeader(state, follower, requestId);
 }
 
-/** Answers the reads whose round a quorum has acknowledged. */
+/** Confirms the reads whose round a quorum has acknowledged. */
 export function confirmRounds(state: RaftState, leader: Leader): void {
   leader.reads.release(
     (from) => confirmedRound(state, leader, from),
@@ -84,8 +85,8 @@ export function confirmRounds(state: RaftState, leader: Leader): void {
 }
 
 /**
- * As few peers as make a quorum with this leader: first who acknowledged the latest round, of these who takes
- * the least time to answer.
+ * The fewest peers that form a quorum with this leader, preferring the latest acknowledged round and then the
+ * lowest round-trip time.
  */
 export function promptestQuorum({ configuration, nodeId }: RaftState, leader: Leader): Progress[] {
   const chosen: Progress[] = [];
@@ -103,7 +104,7 @@ function byPromptness(a: Progress, b: Progress): number {
   return (a.roundTrip.smoothedMs ?? 0) - (b.roundTrip.smoothedMs ?? 0);
 }
 
-/** The last round that a quorum acknowledged, for reads of `from`: its asking was its acknowledgement. */
+/** The last round acknowledged by a quorum, counting a request from `from` as that node's acknowledgement. */
 function confirmedRound(state: RaftState, leader: Leader, from: NodeId): number {
   return quorumValue(state.configuration, (node) => {
     if (node === state.nodeId || node === from) return Infinity;

@@ -1,6 +1,5 @@
-// What happens to a message before its own rule: is it well formed, may its sender speak, and the rules about
-// terms that are the same for all. Then one case for each kind. Source: Figure 2 "All Servers"; Raft
-// dissertation §4.2.3, §9.6.
+// The entry point for Raft messages. It validates a message, checks its sender, applies the term rules common
+// to all kinds, and dispatches it. Source: Figure 2 "All Servers"; Raft dissertation §4.2.3, §9.6.
 
 import { assertNever } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
@@ -26,7 +25,7 @@ import { continueTransfer, handleTimeoutNow } from './transfer.js';
 import type { NodeId } from './types.js';
 
 /**
- * Processes one message. Throws `PROTOCOL`, before anything changed, when no member following the rules sends
+ * Processes one message. Throws `PROTOCOL`, before any state changes, if no correct member could have sent
  * it.
  */
 export function receive(state: RaftState, message: Message): void {
@@ -36,7 +35,7 @@ export function receive(state: RaftState, message: Message): void {
     handlePreVote(state, message);
     return;
   }
-  // A granted pre-vote carries the term that was asked about, which nobody is in yet.
+  // A granted pre-vote carries the proposed term, which no member has entered yet.
   if (message.kind === 'preVoteResult' && message.voteGranted) {
     handlePreVoteResult(state, message);
     return;
@@ -67,7 +66,7 @@ function receiveOld(state: RaftState, message: Message): void {
       refuseOldHeartbeat(state, message.from);
       return;
     case 'preVoteResult':
-      // A refusal by a member that is behind in terms is a refusal all the same.
+      // A rejection counts even if it comes from a member with a lower term.
       handlePreVoteResult(state, message);
       return;
     case 'preVote':
@@ -115,7 +114,7 @@ function receiveCurrent(state: RaftState, message: Message): void {
     case 'appendEntriesResult':
     case 'heartbeatResult':
     case 'readIndex':
-      // To the leader of this term; this member may have stopped being it.
+      // These are addressed to the leader of this term, and this member may have stepped down.
       if (state.role.name === 'leader') receiveAsLeader(state, state.role, message);
       return;
     default:
@@ -149,10 +148,10 @@ function receiveAsLeader(
 }
 
 /**
- * Who is outside this member's configuration may lead and ask for votes all the same: its log may hold a
- * newer one, and nobody else may be able to commit that (§4.1, §4.2.2). Whether it is known to be removed is
- * for those to judge who let it speak here. Votes count from voters only, and results from whom this leader
- * sends to.
+ * Whether to accept this kind of message from its sender. A node outside this member's configuration may
+ * still lead and request votes: its log may hold a newer configuration that only it can commit (§4.1,
+ * §4.2.2). The caller filters out nodes known to be removed. Votes count only from voters, and responses only
+ * from peers that this leader tracks.
  */
 function maySpeak(state: RaftState, message: Message): boolean {
   switch (message.kind) {
@@ -177,7 +176,7 @@ function maySpeak(state: RaftState, message: Message): boolean {
   }
 }
 
-/** Whether this member leads and still sends to who was a member. */
+/** Whether this member leads and still replicates to the removed `node`. */
 function isRemovedPeer({ role }: RaftState, node: NodeId): boolean {
   return role.name === 'leader' && role.removed.has(node);
 }
@@ -186,17 +185,21 @@ function checkMessage(state: RaftState, message: Message): void {
   if (message.to !== state.nodeId || message.from === state.nodeId) {
     throw malformed(message, `goes from ${message.from} to ${message.to}, not to ${state.nodeId}`);
   }
-  // By distance no term is refused here: two members that were far from each other would never meet again.
+  // The bound is absolute. With a bound on the difference, two members whose terms were far apart could never
+  // reconverge.
   if (message.term > termMax) throw malformed(message, `is of a term above ${termMax}, which nobody follows`);
   if (message.kind === 'appendEntries') checkEntries(message);
   if (message.kind === 'appendEntries' || message.kind === 'heartbeat') checkLeader(state, message);
   if (state.role.name === 'leader') checkResult(state, state.role, message);
 }
 
-/** "At most one leader can be elected in a given term" (Figure 3.2): a second one is not a member's doing. */
+/**
+ * "At most one leader can be elected in a given term" (Figure 3.2), so a second one violates the protocol.
+ */
 function checkLeader(state: RaftState, message: AppendEntries | Heartbeat): void {
   if (message.term < state.currentTerm) return;
-  // Also in a later term than this one: what this disk acknowledged in it would have made it known here.
+  // This also applies to a higher term: had this member acknowledged anything in that term, it would have
+  // persisted the term.
   if (message.kind === 'heartbeat' && message.leaderCommit > state.log.lastIndex) {
     const end = `the log here ends at ${state.log.lastIndex}, as if the disk were that of an earlier time`;
     throw malformed(message, `says that entry ${message.leaderCommit} was acknowledged; ${end}`);
@@ -209,7 +212,8 @@ function checkLeader(state: RaftState, message: AppendEntries | Heartbeat): void
 }
 
 /**
- * Entries are contiguous from prevLogIndex + 1, their terms go up to the message's at most (logcabin#160).
+ * Entries must be contiguous from prevLogIndex + 1, with non-decreasing terms no higher than the message's
+ * (logcabin#160).
  */
 function checkEntries(message: AppendEntries): void {
   let index = message.prevLogIndex;
@@ -224,7 +228,10 @@ function checkEntries(message: AppendEntries): void {
   if (term > message.term) throw malformed(message, `has an entry of term ${term}, after its own`);
 }
 
-/** Nobody acknowledges a round that was never opened: reads would be confirmed by whom nobody asked. */
+/**
+ * Rejects the acknowledgement of a round that was never sent, which would confirm reads without a real
+ * quorum.
+ */
 function checkResult(state: RaftState, leader: Leader, message: Message): void {
   if (message.term !== state.currentTerm) return;
   if (message.kind === 'heartbeatResult' && message.round > leader.round) {

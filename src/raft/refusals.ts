@@ -1,5 +1,5 @@
-// Why this member has no leader, as far as it knows: what each voter answered when it was asked for its vote,
-// or that it has not answered. Told to people; nothing is decided by it. At most one answer for each voter.
+// Records each voter's latest response to a vote request, to explain why there is no leader. For diagnostics
+// only.
 
 import type { VoteRefusal } from './messages.js';
 import type { NodeId } from './types.js';
@@ -9,7 +9,7 @@ export type VoterAnswer = VoteRefusal | 'granted' | 'silent';
 export class Refusals {
   private readonly answers = new Map<NodeId, VoterAnswer>();
 
-  /** A voter is asked; what it said before stays until it answers, or is asked twice in vain. */
+  /** Records a request. The voter's previous response is kept until a new one arrives. */
   asked(peer: NodeId): void {
     if (!this.answers.has(peer)) this.answers.set(peer, 'silent');
   }
@@ -18,7 +18,7 @@ export class Refusals {
     this.answers.set(peer, isGranted ? 'granted' : (refusal ?? 'termOver'));
   }
 
-  /** There is a leader, or the link to the peer is gone: what it said is of no account any more. */
+  /** Forgets one peer's response when its link breaks, or all responses when a leader is known. */
   forget(peer?: NodeId): void {
     if (peer === undefined) this.answers.clear();
     else this.answers.delete(peer);

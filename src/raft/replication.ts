@@ -1,7 +1,7 @@
-// The leader's side of AppendEntries: proposals become entries, entries go to the followers, acknowledgements
-// become the commit index. Messages are sent once at the end of a step, so that one step makes one message
-// where it can. It never overwrites or deletes an entry (Leader Append-Only, Figure 3.2).
-// Source: Raft dissertation §3.5, §3.6.2, §10.2; Figure 2 "Leaders".
+// The leader's side of log replication: appends proposals, sends entries to followers and advances the commit
+// index. Messages are sent at the end of a step, so each follower gets one batch where possible. The leader
+// never overwrites or deletes an entry (Leader Append-Only, Figure 3.2). Source: Raft dissertation §3.5,
+// §3.6.2, §10.2; Figure 2 "Leaders".
 
 import { assert } from '../base/assert.js';
 import { tellMember } from './contradictions.js';
@@ -14,10 +14,12 @@ import { requestSnapshot } from './snapshot.js';
 import type { Leader, RaftState } from './state.js';
 import type { LogEntry, LogIndex, NodeId } from './types.js';
 
-/** How much sooner than a heartbeat followers hear of a commit when no entries carry the news. */
+/**
+ * If no AppendEntries carries a new commit index, it is sent after the heartbeat interval divided by this.
+ */
 const commitNoticesPerHeartbeat = 10;
 
-/** New entries from this node's clients, appended in the same step or refused as a whole. */
+/** Appends all the proposals in this step, or rejects them all. */
 export function propose(state: RaftState, proposals: readonly Proposal[]): ProposalResult {
   const { role, config } = state;
   if (role.name !== 'leader') return { accepted: false, reason: 'notLeader' };
@@ -27,8 +29,7 @@ export function propose(state: RaftState, proposals: readonly Proposal[]): Propo
   }
   let bytes = 0;
   for (const proposal of proposals) bytes += proposal.payload.length;
-  // When nothing is uncommitted one step may be larger than the limit, else a large entry could never be
-  // written.
+  // With nothing uncommitted, one batch may exceed the limit. Otherwise a large entry could never be written.
   if (role.uncommitted.bytes > 0 && role.uncommitted.bytes + bytes > config.uncommittedBytesMax) {
     return { accepted: false, reason: 'tooMuch' };
   }
@@ -50,7 +51,7 @@ export function appendAsLeader(state: RaftState, leader: Leader, proposals: read
   return firstIndex;
 }
 
-/** Sends what there is to send and what the windows allow. Called at the end of each step of a leader. */
+/** Sends pending entries as far as the windows allow. Called at the end of each leader step. */
 export function sendAppends(state: RaftState, leader: Leader): void {
   for (const progress of leader.progress.values()) {
     while (sendAppend(state, progress));
@@ -65,7 +66,8 @@ export function handleAppendEntriesResult(
   message: AppendEntriesResult,
 ): void {
   if (message.success && message.matchIndex > state.log.lastIndex) {
-    // Nobody acknowledges what was never sent but who has committed it; nothing of it counts here.
+    // A follower acknowledges entries that were never sent only if it has them committed. That is a
+    // divergence, and the acknowledgement is ignored.
     tellMember(state, message.from, message.matchIndex, undefined);
     return;
   }
@@ -78,9 +80,9 @@ export function handleAppendEntriesResult(
 }
 
 /**
- * The peer's log does not agree at what it was asked about. Both logs are looked up by term: the follower's
- * hint is the end of a term of its own; what this log has above that term cannot be on the follower, so that
- * one round trip skips a whole term (§5.3).
+ * Handles a log mismatch by backing up by terms in both logs. The follower's hint is the end of one of its
+ * terms, and it cannot have this log's entries of higher terms up to there. One round trip therefore skips a
+ * whole term (§5.3).
  */
 function handleRejection(
   state: RaftState,
@@ -95,8 +97,8 @@ function handleRejection(
 
 /**
  * "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and log[N].term ==
- * currentTerm: set commitIndex = N" (Figure 2). The leader's own share is what is durable here, not what it
- * has appended (§10.2.1).
+ * currentTerm: set commitIndex = N" (Figure 2). The leader counts its own durable index, not its last index
+ * (§10.2.1).
  */
 export function advanceCommitIndex(state: RaftState, leader: Leader): void {
   const { log } = state;
@@ -112,15 +114,14 @@ export function advanceCommitIndex(state: RaftState, leader: Leader): void {
   leader.commitNoticeMs = Math.min(leader.commitNoticeMs, noticeMs);
 }
 
-/**
- * Asks the follower whether it has all that was sent ahead: an AppendEntries without entries at the end of
- * it.
- */
+/** Detects lost messages by sending an empty AppendEntries that follows everything pipelined so far. */
 export function askForLost(state: RaftState, progress: Progress): void {
   transmit(state, progress, []);
 }
 
-/** What `readEntries` for a peer brought, possibly for a leadership or a position that is over by now. */
+/**
+ * Handles the result of a `readEntries` for a peer. It may be stale, from an earlier leadership or nextIndex.
+ */
 export function receiveEntriesToSend(
   state: RaftState,
   leader: Leader,
@@ -131,7 +132,7 @@ export function receiveEntriesToSend(
   const progress = leader.progress.get(peer);
   if (progress === undefined || progress.mode !== 'replicate') return;
   if (entries.length === 0) {
-    // Not again at once, or a log that cannot be read would be asked for without end.
+    // Pause rather than retry immediately, or an unreadable log would cause a busy loop.
     progress.pause();
     return;
   }
@@ -140,29 +141,30 @@ export function receiveEntriesToSend(
   let count = 0;
   for (const entry of entries) {
     const index = firstIndex + count;
-    // Read before a truncation, or for another position: what is to be sent now is asked for again.
+    // The entries were read before a truncation or for another nextIndex. `sendAppend` requests the right
+    // ones.
     if (entry.index !== index || entry.term !== log.termAt(index)) return;
     if (count > 0 && bytes + entry.payload.length > config.appendBytesMax) break;
     bytes += entry.payload.length;
     count++;
   }
-  // Room was made sure of before asking. One large entry may exceed it, as it may where nothing is in flight.
+  // The window was checked before the read. One large entry may exceed it, as it may when nothing is in
+  // flight.
   transmit(state, progress, entries.slice(0, count));
   progress.sent(firstIndex + count - 1, bytes);
 }
 
-/** Sends one message to the peer if it may. True when another one may follow. */
+/** Sends one message to the peer if allowed. Returns whether another may follow. */
 function sendAppend(state: RaftState, progress: Progress): boolean {
   const { log, config } = state;
   const firstIndex = progress.nextIndex;
   const isProbe = progress.mode === 'probe';
   const inMemory = firstIndex >= log.cacheFirstIndex && firstIndex <= log.lastIndex;
-  // How large an entry on disk is, is not known: ask for it when there is room for a whole message.
+  // The size of an entry on disk is unknown, so it is read only when the window can take a full message.
   const firstBytes = log.entry(firstIndex)?.payload.length ?? config.appendBytesMax;
   if (!progress.canSend(firstBytes, config)) return false;
   if (isProbe && !inMemory) {
-    // The answer to a probe does not need entries; reading some from the disk for it would be in vain half
-    // the time.
+    // A probe needs no entries, and reading them from disk would often be wasted.
     transmit(state, progress, []);
     progress.sentProbe();
     return false;

@@ -1,6 +1,5 @@
-// The only place where a member changes its role or its term. Nothing here sends a message: the concerns do,
-// after the change. Losing a role fails the reads that waited in it. Source: Figure 2 "Rules for Servers",
-// §5.1.
+// Role and term transitions, which happen only here. These functions send no messages; their callers do.
+// Leaving a role fails its pending reads. Source: Figure 2 "Rules for Servers", §5.1.
 
 import { assert, assertNever } from '../base/assert.js';
 import { ByteWindow } from './byte-window.js';
@@ -11,14 +10,14 @@ import type { Candidate, Follower, Leader, PreCandidate, RaftState } from './sta
 import type { NodeId, Term } from './types.js';
 
 /**
- * Becomes a follower in `term`, which is currentTerm or a higher one. The vote is forgotten only with a
- * higher term: a vote that could be given twice in one term would elect two leaders (CCF#8094).
+ * Becomes a follower in `term`, which is at least currentTerm. Only a higher term clears the vote: voting
+ * twice in one term could elect two leaders (CCF#8094).
  */
 export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | undefined): Follower {
   assert(term >= state.currentTerm, () => `term ${term} is below currentTerm ${state.currentTerm}`);
   const { role } = state;
-  // Hearing of a higher term alone does not put off this member's own election: whoever has that term may be
-  // unable to win one.
+  // A higher term alone does not reset the election timer, because the node with that term may be unable to
+  // win.
   const keepsDeadline = role.name !== 'leader' && leaderId === undefined;
   leaveRole(state);
   if (leaderId !== undefined) state.refusals.forget();
@@ -44,7 +43,8 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
 }
 
 /**
- * Begins a pre-vote: no term and no vote changes, here or elsewhere (§9.6). Its own consent needs no disk.
+ * Starts a pre-vote, which changes no term or vote on any member (§9.6). The member's own pre-vote needs no
+ * disk write.
  */
 export function becomePreCandidate(state: RaftState): PreCandidate {
   assert(state.role.name !== 'leader', 'a leader does not campaign');
@@ -60,7 +60,7 @@ export function becomePreCandidate(state: RaftState): PreCandidate {
 
 /**
  * "On conversion to candidate, start election: increment currentTerm, vote for self, reset election timer"
- * (Figure 2). Its own vote counts when the unit that this step puts out is durable.
+ * (Figure 2). Its own vote counts once this step's WAL write is durable.
  */
 export function becomeCandidate(state: RaftState, leadershipTransfer: boolean): Candidate {
   assert(state.role.name !== 'leader', 'a leader does not campaign');
@@ -87,7 +87,7 @@ export function becomeLeader(state: RaftState): Leader {
   state.refusals.forget();
   const progress = new Map<NodeId, Progress>();
   for (const peer of peersOf(state.configuration, state.nodeId)) {
-    // Counted as heard from now: the check for a quorum gives a new leader one full period.
+    // Peers count as active from now, which gives a new leader one full check-quorum period.
     progress.set(peer, new Progress(peer, state.log, state.now));
   }
   const leader: Leader = {
@@ -108,9 +108,9 @@ export function becomeLeader(state: RaftState): Leader {
 }
 
 /**
- * Of a member that has just started, and has no leader to be patient with. Timing only: where there is one,
- * the pre-vote is refused and changes nothing (§9.6). Not where leaders have leases: there all refuse it for
- * one election timeout after their start.
+ * The shortened first election deadline after startup, when no leader is known. It affects timing only: if
+ * there is a leader, the pre-vote is rejected and changes nothing (§9.6). It is not shortened with leader
+ * leases, because every member rejects pre-votes for one election timeout after it starts.
  */
 export function firstElectionDeadlineMs(state: RaftState): number {
   const { startElectionMsMin, electionTimeoutMsMin } = state.config;
@@ -126,8 +126,8 @@ export function leaderIdOf(state: RaftState): NodeId | undefined {
 }
 
 /**
- * Whether this member may stand for election. Not while it catches up: its log may have lost entries that it
- * acknowledged, and as a leader it would overwrite them on the others.
+ * Whether this member may campaign. It must not while catching up: its log may lack entries that it
+ * acknowledged, and as leader it would overwrite them on the others.
  */
 export function canCampaign(state: RaftState): boolean {
   return state.configurations.mayVoteYet(state.nodeId) && !state.isCatchingUp;
@@ -148,8 +148,8 @@ export function newElectionDeadlineMs(state: RaftState): number {
 }
 
 /**
- * How much longer than messages an election takes where disks are as slow as this one: one sync for a vote,
- * and one that it may have to wait for before. A disk that takes longer than `diskHungMs` is no measure.
+ * Extra time for an election if all disks are as slow as this one: one sync for the vote, and one that may be
+ * queued ahead of it. The sync time is capped at `diskHungMs`.
  */
 export function disksTakeMs(state: RaftState): number {
   return 2 * Math.min(state.units.slowestSync.recentMs(state.now), state.config.diskHungMs);
@@ -159,7 +159,7 @@ function leaveRole(state: RaftState): void {
   for (const requestId of readsOf(state)) state.output.failRead(requestId);
 }
 
-/** ReadIndex requests of this node that get no answer when it leaves its role. */
+/** This node's pending ReadIndex requests, which fail when it leaves its role. */
 function readsOf({ role, nodeId }: RaftState): readonly number[] {
   switch (role.name) {
     case 'leader':

@@ -1,27 +1,27 @@
-// How long a heartbeat to one follower and its answer take together, smoothed. One heartbeat is timed at a
-// time, so that it costs nothing to keep; one that is lost is given up for the next that is answered.
+// Estimates the heartbeat round-trip time to one follower as a moving average. Only one heartbeat is timed at
+// a time, and a lost one is abandoned when a later one gets a response.
 
 /** The weight of a new measurement. */
 const weight = 0.2;
 
 export class RoundTrip {
-  /** ms; `undefined` before the first answer. */
+  /** `undefined` before the first response. */
   smoothedMs: number | undefined;
   /** The round that is timed; 0 while none is. */
   private round = 0;
   private sentMs = 0;
 
-  /** A heartbeat of `round` left. Rounds begin at 1. */
+  /** Records that a heartbeat was sent. Rounds start at 1. */
   sent(round: number, nowMs: number): void {
     if (this.round !== 0) return;
     this.round = round;
     this.sentMs = nowMs;
   }
 
-  /** A heartbeat of `round` was answered; 0 of none. */
+  /** Records a heartbeat response. Round 0 is ignored. */
   answered(round: number, nowMs: number): void {
     if (this.round === 0 || round < this.round) return;
-    // A later one was answered: the one that is timed was lost, and says nothing.
+    // A response to a later round means that the timed heartbeat was lost, so there is no sample.
     if (round === this.round) {
       const tookMs = nowMs - this.sentMs;
       this.smoothedMs =

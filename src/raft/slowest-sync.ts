@@ -1,6 +1,5 @@
-// The longest that the disk took of late for one unit, from when it had it until it was durable: how much
-// longer than messages take an election must be given. Forgotten after a while, so that a stall is not held
-// against a disk that has long been quick again.
+// Tracks the slowest recent WAL write, which determines how much extra time an election gets. Samples expire,
+// so one stall does not slow elections after the disk has recovered.
 
 const bucketMs = 5_000;
 
@@ -9,13 +8,13 @@ export class SlowestSync {
   private current = 0;
   private previous = 0;
 
-  /** A unit that became durable at `nowMs` had been with the disk for `tookMs`. */
+  /** Records a write that took `tookMs` and became durable at `nowMs`. */
   note(nowMs: number, tookMs: number): void {
     this.turn(nowMs);
     this.current = Math.max(this.current, tookMs);
   }
 
-  /** The longest of the last 5 to 10 s, ms; 0 when nothing was synced meanwhile. */
+  /** The slowest write of the last 5 to 10 s; 0 if there was none. */
   recentMs(nowMs: number): number {
     this.turn(nowMs);
     return Math.max(this.current, this.previous);

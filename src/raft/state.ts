@@ -1,7 +1,6 @@
-// Everything a member knows, as one plain object that the files of the concerns share, and the union of its
-// roles. What only a leader has is in the leader's member of the union: no other role can read it, and losing
-// the role drops it. Only `roles` replaces the role; only `raft` makes this object. Source: Figure 2,
-// "State".
+// A member's state, as one plain object shared by the files of the core. Role-specific state lives in the
+// `Role` union, so other roles cannot read it and a role change drops it. Only `roles` replaces the role, and
+// only `raft` creates this object. Source: Figure 2, "State".
 
 import type { Prng } from '../base/prng.js';
 import type { ApplyQueue } from './apply-queue.js';
@@ -19,11 +18,11 @@ import type { UnitQueue } from './unit-queue.js';
 export interface RaftState {
   readonly nodeId: NodeId;
   readonly config: RaftConfig;
-  /** Those of the log; only `membership` changes them and what follows from them. */
+  /** The configurations in the log. Only `membership` changes them and the state derived from them. */
   readonly configurations: Configurations;
-  /** The one in effect: the newest of the log. */
+  /** The configuration in effect, which is the latest in the log. */
   configuration: Configuration;
-  /** Of an entry's payload. */
+  /** Decodes the payload of a configuration entry. */
   readonly readConfiguration: (payload: Uint8Array) => Configuration;
   readonly prng: Prng;
   readonly log: Log;
@@ -31,11 +30,11 @@ export interface RaftState {
   readonly apply: ApplyQueue;
   readonly output: OutputCollector;
   /**
-   * Peers for which a `readEntries` is out. Outlives the leadership it was asked in, so that it stays one a
+   * Peers with an outstanding `readEntries`. It survives leadership changes, so there is at most one read per
    * peer.
    */
   readonly peerReads: Set<NodeId>;
-  /** What voters answered since there was a leader. */
+  /** The voters' responses since the last known leader. */
   readonly refusals: Refusals;
   /** The time of the input that is being processed, ms. Never goes back. */
   now: number;
@@ -47,13 +46,13 @@ export interface RaftState {
    */
   votedFor: NodeId | undefined;
   /**
-   * The log may have lost entries that this member acknowledged: it follows and acknowledges, but neither
-   * votes nor stands for election. Ends with `caughtUp`, and does not begin in a process.
+   * The log may have lost acknowledged entries, so the member follows and acknowledges but neither votes nor
+   * campaigns. Set only at startup, and cleared by `caughtUp`.
    */
   isCatchingUp: boolean;
-  /** Whether this cluster's leaders answer reads by their lease, which all members make possible. */
+  /** Whether leader leases are enabled. They need the cooperation of all members. */
   readonly leaderLease: boolean;
-  /** Until then this member helps nobody to lead unless a leader asks for it, ms. Outlives role and term. */
+  /** The end of this member's lease promise (lease.ts). It survives changes of role and term. */
   promisedUntilMs: number;
   /** Until then a member with an apply backlog lets others campaign first, ms. Cleared by a leader. */
   yieldsUntilMs: number | undefined;
@@ -61,14 +60,17 @@ export interface RaftState {
   hardStateChanged: boolean;
   /** "index of highest log entry known to be committed (…increases monotonically)". At most lastIndex. */
   commitIndex: LogIndex;
-  /** The commit index in the last HardState that was put out. At most commitIndex. */
+  /** The commit index in the last HardState that was output. At most commitIndex. */
   commitIndexPutOut: LogIndex;
   role: Role;
 }
 
 export type Role = Follower | PreCandidate | Candidate | Leader;
 
-/** Follows the leader of currentTerm, or waits for one. Learners and members that catch up always follow. */
+/**
+ * Follows the leader of currentTerm, or waits for one. Learners and members that are catching up are always
+ * followers.
+ */
 export interface Follower {
   readonly name: 'follower';
   /** The leader of currentTerm once one was heard from. */
@@ -77,19 +79,19 @@ export interface Follower {
   leaderHeardMs: number;
   /** The link to the leader broke after it was last heard from. A hint: changes timing only. */
   isLeaderLinkDown: boolean;
-  /** The log agrees with this leader's through here, by its AppendEntries. At most lastIndex. */
+  /** AppendEntries has verified that the log matches this leader's through this index. At most lastIndex. */
   verifiedIndex: LogIndex;
   /** A pre-vote begins when this has passed, ms. */
   electionDeadlineMs: number;
-  /** The unit with the vote that this member gave; undefined once that is durable, and if there is none. */
+  /** The WAL write that holds a granted vote; `undefined` if there is none or it is durable. */
   grantSequence: number | undefined;
   /** Until then a TimeoutNow waits for the state machine to reach the commit index, ms. */
   takeOverUntilMs: number;
-  /** ReadIndex requests of this node that the leader has not answered, as asked; at most readsMax. */
+  /** This node's pending ReadIndex requests, in the order sent. At most `readsMax`. */
   readonly waitingReads: number[];
 }
 
-/** Asks whether it could win, without a new term (§9.6). */
+/** Runs a pre-vote: checks whether it could win, without starting a new term (§9.6). */
 export interface PreCandidate {
   readonly name: 'precandidate';
   readonly votes: Map<NodeId, boolean>;
@@ -98,49 +100,47 @@ export interface PreCandidate {
 
 export interface Candidate {
   readonly name: 'candidate';
-  /** Its own vote is in here only once it is durable. */
+  /** Includes its own vote only once that is durable. */
   readonly votes: Map<NodeId, boolean>;
-  /** The unit that holds its own vote. */
+  /** The WAL write that holds its own vote. */
   readonly voteSequence: number;
-  /** Members that hear from a leader answer all the same: that leader asked for it (§4.2.3). */
+  /** The leader requested this election, so even members with a live leader respond (§4.2.3). */
   readonly leadershipTransfer: boolean;
-  /** Counts from when its own vote is durable: before that nobody has been asked. */
+  /** Restarts when its own vote is durable, because vote requests are sent only then. */
   electionDeadlineMs: number;
 }
 
 export interface Leader {
   readonly name: 'leader';
-  /** One for each other member, voter or learner, and for who was removed lately. */
+  /** One entry for each other voter and learner, and for each recently removed peer. */
   readonly progress: Map<NodeId, Progress>;
-  /** Who of them was removed, and may not know it yet. */
+  /** The removed peers in `progress`, which may not know of their removal yet. */
   readonly removed: Map<NodeId, Removed>;
   /** The last heartbeat round that was sent; grows by one with each broadcast of this leader. */
   round: number;
-  /** When the timer is due that broadcasts one and looks whether this member may still lead. */
+  /** When the next periodic heartbeat and step-down check are due. */
   nextHeartbeatMs: number;
-  /**
-   * When to tell followers of a commit that no append has told them, ms; Infinity when nothing is to tell.
-   */
+  /** When to send a commit index that no AppendEntries has carried; Infinity if none is pending. */
   commitNoticeMs: number;
-  /** When the members spared so far are asked for the open round of reads, ms; Infinity: nobody is. */
+  /** When to extend the current read round to the remaining peers; Infinity if that is not scheduled. */
   askRestMs: number;
   readonly reads: ReadRounds;
   /** Proposals of this leader that are not committed. */
   readonly uncommitted: ByteWindow;
-  /** While leadership is handed over, proposals are refused (§3.10). */
+  /** The leadership transfer in progress. Proposals are rejected meanwhile (§3.10). */
   transfer: Transfer | undefined;
-  /** It began to hand over once, whatever came of it. */
+  /** Whether a transfer was ever started in this term, even one that failed. */
   hasHandedOver: boolean;
 }
 
 export interface Removed {
-  /** Of the configuration that names the peer no more. */
+  /** The log index of the configuration that removed the peer. */
   readonly index: LogIndex;
   readonly sinceMs: number;
 }
 
 export interface Transfer {
   readonly target: NodeId;
-  /** When the hand-over is given up, ms. */
+  /** When the transfer is aborted. */
   readonly deadlineMs: number;
 }

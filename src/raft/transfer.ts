@@ -1,9 +1,9 @@
-// Leadership transfer: the leader stops taking proposals, brings the target up to date and tells it to stand
-// for election at once. It gives up after an election timeout, so that a target that cannot costs no more
-// than that. The target skips the pre-vote, and its RequestVote says why it may disturb a leader that is
-// alive. A leader responds to no write until it has applied its log, so the target campaigns only once it has
-// applied what it knows to be committed, and a leader that chooses the target prefers one that has.
-// Source: Raft dissertation §3.10.
+// Leadership transfer. The leader stops accepting proposals, brings the target up to date and sends it
+// TimeoutNow. It aborts after an election timeout, which bounds the cost of a failed transfer. The target
+// skips the pre-vote and flags its RequestVote, so that voters accept it despite a live leader. A leader
+// responds to no write until it has applied its log, so the target campaigns only after applying everything
+// it knows to be committed, and a leader that chooses the target prefers one that has. Source: Raft
+// dissertation §3.10.
 
 import { campaign, isDiskIdle } from './election.js';
 import type { TimeoutNow } from './messages.js';
@@ -17,19 +17,19 @@ import type { LogIndex, NodeId } from './types.js';
 const silentHeartbeats = 3;
 
 /**
- * Begins a transfer to `to`, or to the voter that is furthest, in place of one to another target that is
- * under way. No effect without such a voter, or when one to it is under way: its deadline stays.
+ * Starts a transfer to `to`, or to the most up-to-date voter, replacing any transfer to another target. Does
+ * nothing if there is no such voter or it is already the target; the deadline is not extended.
  */
 export function startTransfer(state: RaftState, to: NodeId | undefined): void {
   const { role: leader } = state;
   if (leader.name !== 'leader') return;
   const target = to ?? furthestVoter(state, leader);
   if (target === undefined || !isVoter(state.configuration, target)) return;
-  // One that waits for a snapshot will not have the leader's log in time.
+  // A peer that needs a snapshot cannot catch up in time.
   const progress = leader.progress.get(target);
   if (progress === undefined || progress.mode === 'snapshot') return;
   if (leader.transfer?.target === target) return;
-  // The target's vote for itself and those of the others wait for disks that may be as slow as this one.
+  // The election waits for the target's and the voters' disks, which may be as slow as this one.
   const deadlineMs = state.now + state.config.electionTimeoutMsMax + disksTakeMs(state);
   leader.transfer = { target, deadlineMs };
   leader.hasHandedOver = true;
@@ -37,8 +37,8 @@ export function startTransfer(state: RaftState, to: NodeId | undefined): void {
 }
 
 /**
- * "sends a TimeoutNow request to the target server" (§3.10) once its log is as the leader's; again with each
- * heartbeat, since the request or what the target made of it may be lost.
+ * "sends a TimeoutNow request to the target server" (§3.10) once its log matches the leader's. Repeated with
+ * each heartbeat, because the request or the resulting vote requests may be lost.
  */
 export function continueTransfer(state: RaftState, leader: Leader): void {
   const { transfer } = leader;
@@ -49,15 +49,13 @@ export function continueTransfer(state: RaftState, leader: Leader): void {
 
 /**
  * "If leadership transfer does not complete after about an election timeout, the prior leader aborts the
- * transfer" (§3.10), and takes proposals again.
+ * transfer" (§3.10) and accepts proposals again.
  */
 export function isTransferLate(state: RaftState, { transfer }: Leader): boolean {
   return transfer !== undefined && state.now >= transfer.deadlineMs;
 }
 
-/**
- * The leader of this term wants this member to follow it. Precondition: the message's term is currentTerm.
- */
+/** The leader asks this member to succeed it. Precondition: the message's term is currentTerm. */
 export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
   const { role } = state;
   if (role.name !== 'follower' || (role.leaderId !== undefined && role.leaderId !== message.from)) return;
@@ -71,7 +69,7 @@ export function resumeTakeOver(state: RaftState): void {
   const { role } = state;
   if (role.name !== 'follower' || state.now >= role.takeOverUntilMs) return;
   if (state.apply.appliedIndex < state.commitIndex) return;
-  // With a unit under way the leader's next TimeoutNow, a heartbeat later, will do.
+  // If a WAL write is pending, the next TimeoutNow retries one heartbeat later.
   if (!canCampaign(state) || !isDiskIdle(state)) return;
   campaign(state, { leadershipTransfer: true });
 }

@@ -1,13 +1,12 @@
-// The nouns of the consensus core. Names are those of the Raft paper's Figure 2, spelled out.
+// The basic types of the Raft core. Names follow Figure 2 of the Raft paper.
 //
-// Glossary of words that mean one thing here:
-//   log            the Raft log; text output for people is `logger`
-//   index          a position in the log, from 1; `term` 0 and index 0 stand before the first entry
-//   configuration  who votes; options of a program are `config`
-//   member         a node in the configuration; `peer`: another member seen from here; `node`: this process
-//   leader lease   the read optimisation; a bare `lease` is a client's lease in the store
-//   state machine  the application above the log, only
-//   durable        on disk and synced; `persisted` is the input that says so
+//   log            the Raft log; text output for operators is `logger`
+//   index          a position in the log, from 1; term 0 and index 0 precede the first entry
+//   configuration  the set of voters and learners; program settings are `config`
+//   member         a node in the configuration; `peer`: another member; `node`: this process
+//   leader lease   the read optimization; a bare `lease` is a client's lease in the store
+//   state machine  the application above the log
+//   durable        written and synced; the `persisted` input reports it
 
 import type { NodeId } from '../base/env.js';
 
@@ -20,8 +19,8 @@ export type Term = number;
 export type LogIndex = number;
 
 /**
- * `command`: payload for the state machine. `noop`: the empty entry a new leader commits first (§8).
- * `configuration`: who the members are; entry 1 of every log is one.
+ * `command`: a payload for the state machine. `noop`: the empty entry that a new leader commits first (§8).
+ * `configuration`: the membership; entry 1 of every log is one.
  */
 export type EntryKind = 'command' | 'noop' | 'configuration';
 
@@ -33,18 +32,18 @@ export interface LogEntry {
   readonly payload: Uint8Array;
 }
 
-/** "Persistent state on all servers" (Figure 2), without the log. One record on disk: never half of it. */
+/** "Persistent state on all servers" (Figure 2), without the log. It is written atomically as one record. */
 export interface HardState {
   readonly currentTerm: Term;
   readonly votedFor: NodeId | undefined;
   /**
-   * A commit index known when this was written. Only a lower bound after a restart; recovery uses it to tell
-   * a torn tail from damage below what was committed.
+   * The commit index when this was written, so only a lower bound after a restart. Recovery uses it to
+   * distinguish a torn tail from corruption of committed entries.
    */
   readonly commitIndex: LogIndex;
 }
 
-/** Who votes. During joint consensus (§4.3) both majorities are needed. */
+/** The voters and learners. During joint consensus (§4.3) both majorities are needed. */
 export interface Configuration {
   readonly voters: readonly NodeId[];
   /** The voters of C_old while a change is under way, otherwise absent. */
@@ -62,8 +61,8 @@ export interface TermRun {
 }
 
 /**
- * What the disk holds of the log when a node starts. Terms of all entries are known; payloads only of a
- * suffix, the rest is read with `readEntries`.
+ * The log as recovered from disk at startup. It has the terms of all entries but only the latest payloads;
+ * older ones are read with `readEntries`.
  */
 export interface RecoveredLog {
   /** The entry just before the first one kept (0, 0 when the log begins at 1): the snapshot point. */
@@ -74,7 +73,7 @@ export interface RecoveredLog {
   readonly termRuns: readonly TermRun[];
   /** A contiguous suffix of the log that ends at lastIndex; may be empty. */
   readonly recentEntries: readonly LogEntry[];
-  /** All entries with a configuration but entry 1, ascending; absent: there is none. */
+  /** All configuration entries except entry 1, ascending. May be absent if there are none. */
   readonly configurations?: readonly LogEntry[];
 }
 

@@ -1,8 +1,7 @@
-// The units of output that were given to the disk and are not known to be durable, in order. The completion
-// of a unit is an input; between the two the log may have been truncated and grown again, so that the unit's
-// last index now means other entries. What a unit covers is therefore lowered by every truncation: the
-// completion of an old append must never mark newer entries durable (the ABA race; etcd-io/raft
-// async_storage_writes_append_aba_race).
+// The queue of WAL writes that are issued but not yet known to be durable. Before a write completes, the log
+// may be truncated and regrown, so that the write's last index refers to different entries. Every truncation
+// therefore lowers the index that pending writes cover: the completion of an old append must never mark newer
+// entries durable (the ABA race; etcd-io/raft async_storage_writes_append_aba_race).
 
 import { assert } from '../base/assert.js';
 import type { Persist } from './io.js';
@@ -13,20 +12,20 @@ interface Unit {
   readonly sequence: number;
   readonly term: Term;
   readonly index: LogIndex;
-  /** coveredIndex <= index: entries of today's log through here are in this unit or in an earlier one. */
+  /** This write and earlier ones contain the current log through this index. coveredIndex <= index. */
   coveredIndex: LogIndex;
   readonly putOutMs: number;
 }
 
 export class UnitQueue {
-  /** Of the units that became durable. */
+  /** Measured over the completed writes. */
   readonly slowestSync = new SlowestSync();
   /** Ascending sequences, without gaps. */
   private readonly pending: Unit[] = [];
-  /** The sequence of the newest unit; 0 before the first. */
+  /** The sequence of the latest write; 0 before the first. */
   lastSequence = 0;
   private durable: Term;
-  /** When the disk was done with something of the log last. */
+  /** When the disk last finished a WAL write. */
   private freeMs = -Infinity;
 
   /** `durableTerm`: the currentTerm that recovery found. */
@@ -34,7 +33,7 @@ export class UnitQueue {
     this.durable = durableTerm;
   }
 
-  /** The sequence that the next unit will have. */
+  /** The sequence that the next write will have. */
   get nextSequence(): number {
     return this.lastSequence + 1;
   }
@@ -49,34 +48,34 @@ export class UnitQueue {
   }
 
   /**
-   * Since when the disk has had the oldest pending unit, Infinity when none is pending: it takes one after
-   * the other, so what waits behind another unit, or for what the log writes for itself, is not with it yet.
+   * When the disk started the oldest pending write; Infinity if there is none. Writes are sequential, so time
+   * spent queued after another write, including the WAL's internal ones, does not count.
    */
   get underWaySinceMs(): number {
     const oldest = this.pending[0];
     return oldest === undefined ? Infinity : Math.max(oldest.putOutMs, this.freeMs);
   }
 
-  /** Adds a unit that ends at `index`. Returns what the loop feeds back when it is durable. */
+  /** Queues a write that ends at `index`. Returns what the loop feeds back when it is durable. */
   put(term: Term, index: LogIndex, nowMs: number): Persist {
     const sequence = ++this.lastSequence;
     this.pending.push({ sequence, term, index, coveredIndex: index, putOutMs: nowMs });
     return { term, index, sequence };
   }
 
-  /** The disk is done with something that the log had written for itself. */
+  /** Records that the WAL finished an internal write. */
   noteOwnWrite(nowMs: number): void {
     this.freeMs = nowMs;
   }
 
-  /** The log now ends at `lastIndex`, before it grows again: nothing pending covers more of it than that. */
+  /** Caps the pending writes at `lastIndex`. Call it after a truncation, before the log grows again. */
   truncatedTo(lastIndex: LogIndex): void {
     for (const unit of this.pending) unit.coveredIndex = Math.min(unit.coveredIndex, lastIndex);
   }
 
   /**
-   * The unit and all before it are durable. Returns the index through which that makes today's log durable, 0
-   * when the completion was known already. Throws `AssertionError` for a completion of a unit that never was.
+   * Marks this write and all earlier ones durable. Returns the resulting durable index of the current log, or
+   * 0 for a duplicate completion. Throws `AssertionError` for a write that was never issued.
    */
   complete(persisted: Persist, nowMs: number): LogIndex {
     assert(persisted.sequence <= this.lastSequence, () => `unit ${persisted.sequence} was never put out`);

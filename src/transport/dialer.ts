@@ -1,7 +1,7 @@
-// Keeps one outbound connection to a peer: dials, and dials again, until it is stopped. Every failed try is
-// reported once; a refused connection at once, because a dead process answers so and the election waits for
-// that hint. The wait between tries is random ("full jitter"), so that peers of a restarted node do not
-// arrive in step.
+// Maintains one outbound connection to a peer, redialing until it is stopped. Each failed attempt is reported
+// once. A refused connection is reported immediately, because it indicates a dead process and lets an
+// election start early. The backoff uses full jitter, so the peers of a restarted node do not all reconnect
+// at once.
 
 import { randomFillSync } from 'node:crypto';
 import type { createConnection, Socket, TcpNetConnectOpts } from 'node:net';
@@ -17,7 +17,7 @@ import type { Security } from './security.js';
 
 export interface DialerEvents {
   onOpen(dialer: Dialer, connection: Connection): void;
-  /** `isRefused`: somebody answers there, and does not take the link, or is not to have it. */
+  /** `isRefused`: something is listening at the address, but one side rejected the other. */
   onFailed(dialer: Dialer, reason: string, isRefused: boolean): void;
 }
 
@@ -26,12 +26,12 @@ export interface DialerOptions {
   /** host:port */
   readonly address: string;
   readonly limits: TransportLimits;
-  /** `undefined`: whoever answers is taken for the peer. */
+  /** `undefined` without TLS: the peer is not authenticated here. */
   readonly security: Security | undefined;
   readonly events: DialerEvents;
 }
 
-/** Of what a node says that refuses this one. */
+/** How much of an HTTP rejection's body is reported. */
 const refusalBytesMax = 500;
 
 export class Dialer {
@@ -41,11 +41,11 @@ export class Dialer {
   private readonly security: Security | undefined;
   private readonly events: DialerEvents;
   private stopped = false;
-  /** The try under way; `undefined` while a link is open or a wait runs. */
+  /** The attempt in progress; `undefined` while a link is open or during backoff. */
   private attempt: WebSocket | undefined;
-  /** The wait before the next try, or the time limit of the one under way. */
+  /** The backoff timer, or the timeout of the attempt in progress. */
   private timer: NodeJS.Timeout | undefined;
-  /** Tries since the last link that lasted; decides how long the next wait may be. */
+  /** Attempts since the last stable link. Determines the backoff. */
   private failures = 0;
   /** When the open link was opened, in monotonic milliseconds. */
   private openedAtMs: number | undefined;
@@ -58,13 +58,13 @@ export class Dialer {
     this.events = options.events;
   }
 
-  /** Begins to dial. Events come later, never from inside this call. */
+  /** Starts dialing. No event is emitted from inside this call. */
   start(): void {
     assert(this.attempt === undefined && this.openedAtMs === undefined, 'a dialer starts only once');
     this.connect();
   }
 
-  /** Ends the try or wait under way; an open link is the owner's. No event comes after this. */
+  /** Cancels the current attempt or backoff; the owner closes an open link. No events follow. */
   stop(): void {
     this.stopped = true;
     clearTimeout(this.timer);
@@ -73,8 +73,8 @@ export class Dialer {
   }
 
   /**
-   * Dials once more while the link stands, and gives out the new one by `onOpen`: who dials shows another
-   * certificate now, or wants to see that of the peer again.
+   * Dials a replacement while the current link stays open, and delivers it through `onOpen`. Used after a
+   * certificate change, so that both sides verify each other again.
    */
   replace(): void {
     if (this.stopped || this.openedAtMs === undefined || this.attempt !== undefined) return;
@@ -82,12 +82,14 @@ export class Dialer {
     this.connect();
   }
 
-  /** The link that `onOpen` gave out is gone: dials again, at once unless the link had not lasted. */
+  /**
+   * Redials after the link from `onOpen` has closed: immediately if it was stable, otherwise with backoff.
+   */
   linkGone(): void {
     if (this.stopped || this.openedAtMs === undefined) return;
     if (performance.now() - this.openedAtMs >= this.limits.stableAfterMs) this.failures = 0;
     this.openedAtMs = undefined;
-    // What was to replace it is on its way, or waits for its next try.
+    // A replacement is already being dialed.
     if (this.attempt !== undefined) return;
     clearTimeout(this.timer);
     if (this.failures++ === 0) this.connect();
@@ -101,7 +103,7 @@ export class Dialer {
       const scheme = this.security === undefined ? 'ws' : 'wss';
       attempt = new WebSocket(`${scheme}://${this.address}/raft`, this.socketOptions(masks));
     } catch (error) {
-      // An address that is none. Reported like a failed try, but not from inside `start`.
+      // The address is invalid. Report it as a failed attempt, but not from inside `start`.
       this.timer = setTimeout(() => this.fail((error as Error).message), 0);
       return;
     }
@@ -120,7 +122,8 @@ export class Dialer {
     });
     let isRefused = false;
     attempt.on('error', (error: NodeJS.ErrnoException) => {
-      // What the system says is about the way there; all else about who answers.
+      // A system call error means that the peer is unreachable. Any other error comes from the remote
+      // program.
       isRefused = error.code === 'EPROTO' || (error.syscall === undefined && error.code !== 'ECONNRESET');
       reason = error.code === 'EPROTO' ? 'it does not speak TLS as this node does' : error.message;
     });
@@ -153,7 +156,7 @@ export class Dialer {
   /** `closeTimeout` is an option of ws that its type declarations do not have yet. */
   private socketOptions(masks: FrameMasks): ClientOptions & { closeTimeout: number } {
     const { security, peerId } = this;
-    // With a function of its own ws takes no agent: none keeps a session that could be resumed.
+    // With a custom `createConnection`, ws uses no agent, so no TLS session is cached for resumption.
     const connect = (options: TcpNetConnectOpts): Socket | undefined =>
       security?.connect(peerId, options.host ?? '', options.port);
     return {
@@ -166,7 +169,7 @@ export class Dialer {
     };
   }
 
-  /** Ends a try that did not open. Later events of the same try change nothing. */
+  /** Ends a failed attempt. Later events of the same attempt are ignored. */
   private settle(attempt: WebSocket, reason: string, isRefused = false): void {
     if (this.attempt !== attempt) return;
     clearTimeout(this.timer);
@@ -178,7 +181,7 @@ export class Dialer {
     if (this.stopped) return;
     this.failures++;
     this.wait();
-    // The peer is reached as long as the link stands that was to be replaced.
+    // A failed replacement is not reported while the old link is still open.
     if (this.openedAtMs === undefined) this.events.onFailed(this, reason, isRefused);
   }
 

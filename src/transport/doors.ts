@@ -1,7 +1,7 @@
-// Who has a place at this node's address. A connection comes as a stranger and stays one until it has said
-// who it is; strangers, clients and members have places apart, so that no kind can take another's. When there
-// is no place for one more stranger, the one goes that was silent longest, of the address that has most of
-// them. Knows no sockets: what it decides is the listener's to carry out.
+// Admission control: separate connection limits for unauthenticated connections, clients and members, so that
+// no kind can starve another. A connection is unauthenticated until its hello is accepted. When that pool is
+// full, the longest-idle connection of the address with the most connections is evicted. This class only
+// decides; the listener closes the sockets.
 
 import type { Origin } from '../base/env.js';
 
@@ -10,13 +10,13 @@ export type PlaceKind = 'client' | 'member';
 export interface DoorLimits {
   readonly strangersMax: number;
   readonly clientsMax: number;
-  /** Of them, from one address that is not this machine's. */
+  /** The client limit for each non-loopback address. */
   readonly addressClientsMax: number;
-  /** Links of members beyond these stay among the strangers. */
+  /** Member links beyond this limit stay in the unauthenticated pool. */
   readonly membersMax: number;
 }
 
-/** Why there is no place: all are taken, or those of one address. */
+/** Why a client gets no slot: the node's limit or the per-address limit is reached. */
 export type NoPlace = 'full' | 'address';
 
 interface Place {
@@ -27,7 +27,7 @@ interface Place {
 export class Doors<Connection> {
   private readonly limits: DoorLimits;
   private readonly places = new Map<Connection, Place>();
-  /** The one silent longest first. */
+  /** The unauthenticated connections, longest idle first. */
   private readonly strangers = new Map<Connection, Place>();
   private readonly strangersOf = new Map<string, number>();
   private readonly clientsOf = new Map<string, number>();
@@ -46,19 +46,19 @@ export class Doors<Connection> {
     return this.counts[kind];
   }
 
-  /** A member is connected from there. */
+  /** Whether a member is connected from this address. */
   hasMembersOf({ address }: Origin): boolean {
     return this.membersOf.has(address);
   }
 
-  /** A connection came. Returns the one that must go for it; that one has no place any more. */
+  /** Adds a new connection as unauthenticated. Returns the connection evicted for it, if any. */
   arrive(connection: Connection, origin: Origin): Connection | undefined {
     const place: Place = { origin, kind: 'stranger' };
     this.places.set(connection, place);
     return this.addStranger(connection, place);
   }
 
-  /** A stranger did something: it is the last that goes. */
+  /** Records activity on an unauthenticated connection, which moves it to the end of the eviction order. */
   touch(connection: Connection): void {
     const place = this.strangers.get(connection);
     if (place === undefined) return;
@@ -66,7 +66,10 @@ export class Doors<Connection> {
     this.strangers.set(connection, place);
   }
 
-  /** A stranger said who it is. Returns why it gets no place; it then stays what it was. */
+  /**
+   * Gives an identified connection a slot. If none is free, returns the reason, and the connection stays
+   * unauthenticated.
+   */
   admit(connection: Connection, kind: PlaceKind): NoPlace | undefined {
     const place = this.strangers.get(connection);
     if (place === undefined) return undefined;
@@ -85,8 +88,8 @@ export class Doors<Connection> {
   }
 
   /**
-   * The connection is being closed, which may take a while: it gives up its place, and is a stranger until it
-   * is gone. Returns, as `arrive` does, who must go for it.
+   * Frees the slot of a closing connection, which counts as unauthenticated until the close completes. Like
+   * `arrive`, returns the evicted connection.
    */
   release(connection: Connection): Connection | undefined {
     const place = this.places.get(connection);
@@ -96,7 +99,7 @@ export class Doors<Connection> {
     return this.addStranger(connection, place);
   }
 
-  /** The connection is gone. */
+  /** Removes a closed connection. */
   leave(connection: Connection): void {
     const place = this.places.get(connection);
     if (place === undefined) return;
@@ -104,7 +107,7 @@ export class Doors<Connection> {
     this.giveUp(connection, place);
   }
 
-  /** Takes the place of the stranger that is to go first, and returns it. */
+  /** Evicts the next unauthenticated connection and returns it. */
   shed(): Connection | undefined {
     const most = Math.max(0, ...this.strangersOf.values());
     for (const [connection, { origin }] of this.strangers) {
@@ -142,8 +145,8 @@ function add(counts: Map<string, number>, name: string, change: number): void {
 }
 
 /**
- * The origin of a socket's remote address. Of IPv6 the first 64 bits count as one address: whoever has one
- * has all that begin so.
+ * The origin of a remote address. IPv6 addresses are grouped by their /64 prefix, because one host usually
+ * controls all of it.
  */
 export function originOf(remoteAddress: string | undefined): Origin {
   const address = (remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');

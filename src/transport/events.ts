@@ -1,4 +1,4 @@
-// What happens at the sockets of a node, for those who watch it. Only told: the node hears of its links by
+// Transport events for logs and metrics. They are informational: the node learns about its links through
 // `NetworkHandler`.
 
 import type { LinkId, NodeId } from '../base/env.js';
@@ -11,7 +11,8 @@ export type TransportEvent =
       readonly reason: string;
     }
   /**
-   * Somebody answers at its address, and the two do not come together: TLS, certificates, another program.
+   * The peer's address is reachable, but the handshake failed: a TLS or certificate mismatch, or another
+   * program.
    */
   | {
       readonly kind: 'peerRefused';
@@ -20,16 +21,16 @@ export type TransportEvent =
       readonly reason: string;
     }
   | { readonly kind: 'linkGone'; readonly link: LinkId; readonly reason: string }
-  /** All connections together held too much: those that held most were closed. */
+  /** The connections exceeded their shared buffer budget, and the largest consumers were closed. */
   | {
       readonly kind: 'buffersFull';
       readonly heldBytes: number;
       readonly bytesMax: number;
       readonly closed: number;
     }
-  /** Whoever came showed a certificate that is not taken, or none. */
+  /** An inbound connection presented an unacceptable certificate, or none. */
   | { readonly kind: 'certificateRefused'; readonly address: string; readonly reason: string }
-  /** Connections were closed whose certificates are not trusted any more. */
+  /** Connections were closed because their certificates are no longer trusted. */
   | { readonly kind: 'trustLost'; readonly closed: number }
   | { readonly kind: 'httpServerFailed'; readonly error: string }
   | { readonly kind: 'httpRequestFailed'; readonly path: string; readonly error: string };

@@ -1,9 +1,10 @@
-// When TLS handshakes at a node's address begin. Each takes some milliseconds of the loop, so there is a
-// pause between two beginnings, and only some run at once: a crowd must not hold up those who are in.
-// Connections from addresses of members have every second turn, and no more while others wait: an address
-// proves nothing. Of the others those go first whose address has the fewest which are not through: who opens
-// many of them keeps nobody else out. Of one address the newest goes first: when there are too many, the
-// doors close those that have waited longest (doors.ts), and their handshakes would be work for nothing.
+// Paces inbound TLS handshakes. Each blocks the event loop for a few milliseconds, so starts are spaced out
+// and concurrency is limited: a connection flood must not delay established connections.
+//
+// Connections from members' addresses get every second start, and no more while others wait, because an
+// address proves nothing. Among the others, the address with the fewest pending handshakes goes first, so one
+// address cannot starve the rest. Within an address the newest goes first: under overload, admission control
+// (doors.ts) evicts the oldest, so their handshakes would be wasted.
 
 import type { Socket } from 'node:net';
 import { originOf } from './doors.js';
@@ -15,23 +16,26 @@ export interface HandshakesOptions {
   readonly isFromMember: (socket: Socket) => boolean;
 }
 
-/** Between two beginnings. A handshake takes 2 ms of a processor, and the loop has other work. */
+/** The gap between two starts. A handshake takes 2 ms of CPU time, and the event loop has other work. */
 const pauseMs = 3;
 /**
- * A pause goes on for up to this long while connections arrive. Node accepts one in a turn:
- * with a handshake in each, a crowd would wait in the system's queue, where the oldest goes first, and
- * everybody would have given up before his turn.
+ * A pause is extended by up to this long while connections keep arriving. Node accepts one connection per
+ * event-loop tick. With a handshake in every tick, a flood would wait in the kernel's FIFO accept queue until
+ * every client had timed out.
  */
 const arrivalsMsMax = 20;
-/** One that takes longer waits for the other side. That costs nothing, and must keep nobody out. */
+/**
+ * A handshake that takes longer is waiting for the remote side. That costs no CPU, so it stops counting as
+ * running.
+ */
 const busyMsMax = 100;
 
 export class Handshakes {
   private readonly options: HandshakesOptions;
-  /** By whether a member was connected from the same address when they came. */
+  /** The two wait queues, split by whether a member was connected from the same address on arrival. */
   private readonly members = new Set<Socket>();
   private readonly others = new Set<Socket>();
-  /** The address of each connection that is not through: those that fall silent are not until they close. */
+  /** The address of each connection with an unfinished handshake. A stalled one counts until it closes. */
   private readonly coming = new Map<Socket, string>();
   private readonly comingOf = new Map<string, number>();
   private readonly running = new Set<Socket>();
@@ -43,12 +47,12 @@ export class Handshakes {
     this.options = options;
   }
 
-  /** A connection was accepted: more may wait for that. */
+  /** Notes that a connection was accepted, so more may be in the accept queue. */
   accepted(): void {
     this.hasArrived = true;
   }
 
-  /** A connection wants a handshake. Must be told when it is gone: `end`. */
+  /** Queues a connection for its handshake. The caller must call `end` when it closes. */
   arrive(socket: Socket): void {
     const { address } = originOf(socket.remoteAddress);
     this.coming.set(socket, address);
@@ -58,7 +62,7 @@ export class Handshakes {
     this.schedule();
   }
 
-  /** Its handshake is over, or the connection is. */
+  /** Removes a connection whose handshake has finished or that has closed. */
   end(socket: Socket): void {
     this.forget(socket);
     const count = this.countOf(socket) - 1;
@@ -71,7 +75,7 @@ export class Handshakes {
     this.makeRoom(socket);
   }
 
-  /** Of its address, with itself. */
+  /** The unfinished handshakes from the socket's address, including its own. */
   private countOf(socket: Socket): number {
     return this.comingOf.get(this.coming.get(socket) ?? '') ?? 0;
   }

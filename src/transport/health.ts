@@ -1,5 +1,5 @@
-// A listener of its own for health checks, which come without a certificate: it serves the few pages that it
-// is given, in the open, and nothing else of the node.
+// A separate plain HTTP listener for health probes, which have no client certificate. It serves only the
+// routes it is given.
 
 import { createServer, type Server } from 'node:http';
 import type { Socket } from 'node:net';
@@ -7,7 +7,7 @@ import { HttpTurns, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
 import { listenOn, type Binding } from './listening.js';
 
-/** Probes come one after the other. For one more the connection goes that is there longest. */
+/** Probes need few connections. Above this limit the oldest one is closed. */
 const connectionsMax = 64;
 
 export interface HealthOptions extends Binding {
@@ -22,14 +22,14 @@ export class HealthListener {
     this.server = server;
   }
 
-  /** Rejects with `CONFIG`, naming the address and what to do, when it cannot be listened on. */
+  /** Rejects with `CONFIG`, naming the address and a remedy, if it cannot be bound. */
   static async open(options: HealthOptions): Promise<HealthListener> {
     const { routes, limits, report } = options;
     const { httpTimeoutMs: timeoutMs, httpBodyBytesMax: bodyBytesMax } = limits;
     const server = createServer({
       requestTimeout: timeoutMs,
       headersTimeout: timeoutMs,
-      // How often the two are looked at.
+      // How often Node checks the two timeouts above.
       connectionsCheckingInterval: timeoutMs / 2,
     });
     const open = new Set<Socket>();

@@ -1,22 +1,22 @@
-// What all connections together hold in memory: messages that wait for their readers, that wait to be
-// handled, and that have arrived in part. Each is bounded by itself, which is not enough when thousands
-// hold their most. Knows no sockets: who is to go is the network's to close.
+// The shared memory budget of all connections: unsent messages, unhandled messages and partly received ones.
+// Per-connection limits are not enough when thousands of connections reach them. This file selects the
+// connections to close; the network closes them.
 
 export interface Holder {
-  /** Now; counted when it is asked for. */
+  /** Computed on each access. */
   readonly heldBytes: number;
 }
 
-/** After a cut so much of the bound is taken at most: the next one is not due at once. */
+/** Eviction reduces usage to this fraction of the budget, so that the next one is not due immediately. */
 const keptPart = 0.75;
 
 export interface Cut<H extends Holder> {
-  /** Of all, before. */
+  /** Total usage before the eviction. */
   readonly heldBytes: number;
   readonly holders: readonly H[];
 }
 
-/** Who must go so that all together keep to the bound: those that hold most. `undefined`: nobody. */
+/** Selects the largest consumers to close. Returns `undefined` if usage is within the budget. */
 export function cutOf<H extends Holder>(all: Iterable<H>, bytesMax: number): Cut<H> | undefined {
   const holding: { readonly holder: H; readonly bytes: number }[] = [];
   let heldBytes = 0;

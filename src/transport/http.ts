@@ -1,6 +1,6 @@
-// Plain HTTP on the node's address: finds the route of a request, reads its body up to a bound, and answers
-// what is wrong with it. What a page says is its handler's. Must hold no more of a request than its bound,
-// and answer each in the end, also one whose handler fails.
+// A minimal HTTP router for the node's address. It finds a request's handler, reads the body up to a limit
+// and responds to invalid requests. It never buffers more than that limit, and always responds, even if the
+// handler fails.
 
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -13,13 +13,13 @@ import type { TransportEvent } from './events.js';
 export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'DELETE';
 
 export interface HttpRequest {
-  /** A HEAD is told from a GET nowhere: it is answered like one, without the body. */
+  /** HEAD appears as GET, and its response is sent without the body. */
   readonly method: HttpMethod;
   /** Without the query. */
   readonly path: string;
   /** What follows the `?`; empty if there is none. */
   readonly query: string;
-  /** By names in lower case. */
+  /** Keyed by lower-case name. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly body: Uint8Array;
 }
@@ -32,29 +32,29 @@ export interface HttpAnswer {
 
 export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>;
 
-/** What there is: the handler of each method of each path. */
+/** The handlers by path and method. */
 export type HttpRoutes = Readonly<Record<string, Readonly<Partial<Record<HttpMethod, HttpHandler>>>>>;
 
 export interface HttpOptions {
   readonly routes: HttpRoutes;
   readonly report: Report<TransportEvent>;
   readonly bodyBytesMax: number;
-  /** How long whoever asked may take none of the answer. */
+  /** How long a response may stall because the client is not reading it. */
   readonly timeoutMs: number;
 }
 
-/** Of a path that is repeated to whoever asked for it. */
+/** How much of an unknown path a 404 response echoes. */
 const shownLengthMax = 100;
 
 /**
- * Answers requests, of each connection one at a time: whoever sends the next before it has the answer gets
- * that answer and no other, and the connection is closed.
+ * Serves one request at a time per connection. A client that pipelines gets only the first response, and its
+ * connection is then closed.
  */
 export class HttpTurns {
   private readonly options: HttpOptions;
-  /** The answer that a connection waits for. */
+  /** The pending response of each connection. */
   private readonly underWay = new WeakMap<Socket, ServerResponse>();
-  /** Did not wait, and end with the answer under way: nothing that they still bring is a request. */
+  /** Connections that pipelined. They close after the pending response, and further requests are ignored. */
   private readonly ending = new WeakSet<Socket>();
 
   constructor(options: HttpOptions) {
@@ -66,7 +66,7 @@ export class HttpTurns {
     if (this.ending.has(socket)) return;
     const earlier = this.underWay.get(socket);
     if (earlier !== undefined) {
-      // What else it has sent is not read: each request that waited would cost memory.
+      // Stop reading, because every queued request would cost memory.
       socket.pause();
       this.ending.add(socket);
       earlier.shouldKeepAlive = false;
@@ -79,7 +79,7 @@ export class HttpTurns {
   }
 }
 
-/** Answers one request. Never rejects. */
+/** Responds to one request. Never rejects. */
 async function answerHttp(
   options: HttpOptions,
   request: IncomingMessage,
@@ -93,7 +93,7 @@ async function answerHttp(
   try {
     const { handler, method } = routeOf(options.routes, path, request.method ?? '');
     const body = await bodyOf(request, options.bodyBytesMax);
-    // Whoever breaks off in the middle hears nothing more.
+    // The client aborted the request, so there is no response.
     if (body === undefined) return;
     const query = (request.url ?? '').slice(path.length + 1);
     answer(await handler({ method, path, query, headers: request.headers, body }));
@@ -112,13 +112,14 @@ export function pathOf(request: IncomingMessage): string {
 }
 
 /**
- * How long the answer may wait, behind others that nobody reads say: nothing else watches such a connection.
+ * How long a rejection may stay unsent, for example after unread responses. No other timeout covers such a
+ * connection.
  */
 const refusalTimeoutMs = 5_000;
 
 /**
- * Answers a connection, or a request for an upgrade, that is not accepted, and closes it. `code`: of
- * `errorCodes`, for programs.
+ * Rejects a connection or an upgrade request with an HTTP response, and closes it. `code` is sent in a header
+ * for programs.
  */
 export function refuseConnection(duplex: Duplex, status: number, reason: string, code?: ErrorCode): void {
   const body = `${reason}\n`;
@@ -132,7 +133,7 @@ export function refuseConnection(duplex: Duplex, status: number, reason: string,
   );
 }
 
-/** Why a request gets no handler. */
+/** An HTTP error response that is sent without calling a handler. */
 class Refusal extends Error {
   readonly answer: HttpAnswer;
   readonly headers: Readonly<Record<string, string>>;
@@ -140,7 +141,7 @@ class Refusal extends Error {
   constructor(status: number, reason: string, headers: Readonly<Record<string, string>> = {}) {
     super(reason);
     this.answer = text(status, reason);
-    // Whatever body a refused request still sends is not read to its end.
+    // Close the connection rather than read the rest of the body.
     this.headers = { connection: 'close', ...headers };
   }
 }
@@ -165,7 +166,7 @@ function routeOf(routes: HttpRoutes, path: string, method: string): Route {
   return { method: name as HttpMethod, handler };
 }
 
-/** The whole body; `undefined` when the other side breaks off before its end. */
+/** Reads the whole body; `undefined` if the client aborts. */
 function bodyOf(request: IncomingMessage, bytesMax: number): Promise<Uint8Array | undefined> {
   const tooLarge = (): Refusal =>
     new Refusal(413, `the body is over the limit of ${bytesMax} bytes; send less`);

@@ -1,51 +1,46 @@
-// The numbers of the transport: unit, default and meaning of each. Tests shorten the intervals; a node runs
-// with the defaults. The size of a message is part of the protocol and stands in `wireLimits`.
+// The transport's limits and timeouts, with their defaults. Tests shorten the intervals. The message size
+// limit is part of the protocol and is in `wireLimits`.
 
 export interface TransportLimits {
-  /** Connections of clients, and of them those of one address that is not this machine's. */
+  /** Client connections in total, and per non-loopback address. */
   readonly clientsMax: number;
   readonly addressClientsMax: number;
-  /** Links accepted from members that said who they are. */
+  /** Inbound links from authenticated members. */
   readonly membersMax: number;
   /**
-   * Connections that have not said who they are yet, or are being closed, and plain HTTP: for one more
-   * the one goes that was silent longest.
+   * Unauthenticated, closing and plain HTTP connections. Above this limit the longest-idle one is evicted.
    */
   readonly strangersMax: number;
-  /**
-   * Bytes accepted by `send` and not yet taken by the system, per link; a message that would pass it is
-   * dropped.
-   */
+  /** Unsent bytes per link. A message that would exceed the limit is dropped. */
   readonly peerBufferedBytesMax: number;
   readonly clientBufferedBytesMax: number;
   /**
-   * Bytes in memory of all links that are not of members: to be sent, to be handled, or arrived in part.
-   * Beyond it those that hold most are closed.
+   * The shared memory budget of all non-member links, for unsent, unhandled and partly received messages.
+   * Above it the largest consumers are closed.
    */
   readonly bufferedBytesMax: number;
   /** A link that was silent for this long is pinged. */
   readonly pingIntervalMs: number;
   /** A link without any byte from the other side for this long is dead. A multiple of pingIntervalMs. */
   readonly deadAfterMs: number;
-  /** From the start of a dial to the open link: two round trips, between nodes that may be far away. */
+  /** The timeout for opening a link. It must allow two round trips between distant nodes. */
   readonly dialTimeoutMs: number;
   /**
-   * Bounds of the random wait before dialing again; the upper one doubles with each failure from the lower
-   * one on.
+   * Bounds of the random redial backoff. The upper bound starts at the minimum and doubles with each failure.
    */
   readonly redialMsMin: number;
   readonly redialMsMax: number;
-  /** A dialed link that lasted this long counts as a success: the next dial comes at once. */
+  /** A dialed link that lasted this long resets the backoff, so the next dial is immediate. */
   readonly stableAfterMs: number;
-  /** How long the other side may take to answer a close before the socket is destroyed. */
+  /** How long to wait for the closing handshake before destroying the socket. */
   readonly closeTimeoutMs: number;
-  /** How long `stop` waits for closes to be answered. */
+  /** How long `stop` waits for closing handshakes. */
   readonly stopTimeoutMs: number;
-  /** How long a plain HTTP request may take to arrive, and its answer may wait without any of it taken. */
+  /** How long a plain HTTP request may take to arrive, and how long its response may stall. */
   readonly httpTimeoutMs: number;
-  /** TLS handshakes that run at once, except those that wait for the other side; others wait. */
+  /** Concurrent TLS handshakes, not counting those waiting for the remote side. Further ones are queued. */
   readonly handshakesMax: number;
-  /** Body of a plain HTTP request; a longer one is refused with 413. */
+  /** The largest plain HTTP request body. A larger one is rejected with 413. */
   readonly httpBodyBytesMax: number;
 }
 

@@ -1,5 +1,5 @@
-// One open connection: sends within its limit, passes messages on, and says once that it is gone. It must
-// never call back after it was closed by this node, and never after it has said that it is gone.
+// One open WebSocket connection: sends within a buffer limit, delivers messages and detects a dead remote
+// side. It reports its end at most once, and never calls back after that or after a local `close`.
 
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -11,21 +11,21 @@ import type { PlaceKind } from './doors.js';
 
 export interface LinkEvents {
   onMessage(link: Link, message: Uint8Array): void;
-  /** Closed by the other side, by a fault or for breaking the protocol; not by `close`. */
+  /** The remote side closed the link, it failed, or it violated the protocol. Not called after `close`. */
   onGone(link: Link, reason: string): void;
 }
 
-/** A WebSocket that is open, whoever opened it. */
+/** An open WebSocket, inbound or outbound. */
 export interface Connection {
   readonly webSocket: WebSocket;
   readonly socket: Socket;
-  /** What the other side has proved; `undefined` where nobody is asked for a proof. */
+  /** The verified remote identity; `undefined` without authentication. */
   readonly identity: Identity | undefined;
 }
 
 export interface LinkOptions extends Connection {
   readonly id: LinkId;
-  /** As what it came to this node's address; `undefined`: this node dialed it. */
+  /** The kind of an inbound link; `undefined` if this node dialed it. */
   readonly cameAs: PlaceKind | undefined;
   readonly bufferedBytesMax: number;
   readonly events: LinkEvents;
@@ -34,7 +34,7 @@ export interface LinkOptions extends Connection {
 /** Close codes of RFC 6455 §7.4.1. */
 const closeNormal = 1_000;
 const closeUnsupportedData = 1_003;
-/** Of the 123 bytes that a close frame has room for, those promised by `Network.close`. */
+/** The limit documented by `Network.close`. A close frame allows 123 bytes. */
 const closeReasonBytesMax = 120;
 
 const binary = { binary: true, compress: false, fin: true } as const;
@@ -49,16 +49,16 @@ export class Link {
   private readonly events: LinkEvents;
   /** Once true, nothing is sent and no event is passed on. Never becomes false again. */
   private ended = false;
-  /** Received when the link was last looked at, and how often since then nothing had come. */
+  /** `bytesRead` at the last liveness check, and the number of consecutive checks without input. */
   private seenBytes = 0;
   private silentLooks = 0;
-  /** Sent when something had come at a look. */
+  /** `bytesWritten` at the last liveness check that saw input. */
   private saidBytes = 0;
-  /** What has come of it and waits with the node; above 0 while the link is paused. */
+  /** Input from this link that the node has queued; above 0 while the link is paused. */
   private waitingBytes = 0;
-  /** Received when the last message had come: what came since is a part of the next one. */
+  /** `bytesRead` at the last complete message. Bytes after that belong to a partial message. */
   private messageEndBytes = 0;
-  /** The other side has proved to be a member: what it holds is bounded with its kind. */
+  /** The remote side is an authenticated member, which exempts the link from the shared buffer budget. */
   isMember = false;
 
   constructor(options: LinkOptions) {
@@ -71,12 +71,12 @@ export class Link {
     this.events = options.events;
     this.messageEndBytes = options.socket.bytesRead;
     this.webSocket.on('message', (data, isBinary) => this.receive(data as Buffer, isBinary));
-    // After an error the closing handshake may take long or never end; for the node the link is gone now.
+    // After an error the closing handshake may never finish, so the link ends immediately.
     this.webSocket.on('error', (error) => this.end(error.message));
     this.webSocket.on('close', (code) => this.end(`closed with code ${code}`));
   }
 
-  /** False, and nothing is kept, when the link is gone or the message does not fit under the limit. */
+  /** Drops the message and returns false if the link is closed or its buffer limit would be exceeded. */
   send(message: Uint8Array): boolean {
     assert(
       message.length <= wireLimits.messageBytesMax,
@@ -92,20 +92,20 @@ export class Link {
     return this.ended ? 0 : this.webSocket.bufferedAmount;
   }
 
-  /** In memory for this link: to be sent, to be handled, or arrived in part. */
+  /** Memory used by this link for unsent, unhandled and partly received messages. */
   get heldBytes(): number {
     if (this.ended) return 0;
     const partBytes = this.socket.bytesRead - this.messageEndBytes;
     return this.webSocket.bufferedAmount + this.waitingBytes + partBytes;
   }
 
-  /** Gives up at once all that it holds. */
+  /** Terminates the link and frees its buffers immediately. */
   drop(reason: string): void {
     this.webSocket.terminate();
     this.end(reason);
   }
 
-  /** Nothing more is read from the socket, and the other side waits. What was read already still comes. */
+  /** Stops reading from the socket to apply backpressure. Messages already read are still delivered. */
   pause(waitingBytes: number): void {
     if (this.ended) return;
     if (this.waitingBytes === 0) this.webSocket.pause();
@@ -118,22 +118,22 @@ export class Link {
     this.webSocket.resume();
   }
 
-  /** Closes without an event, after what was sent has left. */
+  /** Flushes and closes the link without an event. */
   close(reason: string): void {
     this.ended = true;
-    // The answer to the close is to be read.
+    // Resume reading to receive the remote close frame.
     this.resume();
     this.webSocket.close(closeNormal, clipUtf8(reason, closeReasonBytesMax));
   }
 
   /**
-   * Pings a link that has been silent since the last look, and ends it after `silentLooksMax` of them in a
-   * row. Looks are counted instead of time, because after a pause of this process the clock has moved on for
-   * all links, while what they sent meanwhile is still waiting to be read. What only arrives is answered now
-   * and then: over a slow way a ping of the other side would come too late, after all that it has sent.
+   * The periodic liveness check. Pings a link that was silent since the last check, and ends it after
+   * `silentLooksMax` silent checks in a row. It counts checks rather than time, because after a process pause
+   * the clock has advanced while the input is still unread. A link that only receives gets an unsolicited
+   * pong: on a slow network the sender's ping would be queued after its data and arrive too late.
    */
   look(silentLooksMax: number): void {
-    // Nothing is received from one that is paused, whatever it sends.
+    // A paused link reads nothing, so its silence means nothing.
     if (this.ended || this.waitingBytes > 0) return;
     const received = this.socket.bytesRead;
     if (received !== this.seenBytes) {

@@ -1,7 +1,7 @@
-// The node's one address: HTTP (http.ts) and upgrades to /raft and /client, all over TLS where the node has
-// certificates (secure-server.ts). Carries out what the doors decide about connections (doors.ts) and hands
-// open ones on; what is said on them it does not see. Must answer or close whatever arrives, and never hold
-// more connections than the limits say.
+// The node's listener: serves HTTP (http.ts) and WebSocket upgrades on /raft and /client, over TLS if
+// configured (secure-server.ts). It enforces admission control (doors.ts) and hands open connections to its
+// owner without reading their messages. Every connection gets a response or is closed, and the connection
+// limits are never exceeded.
 
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { Socket } from 'node:net';
@@ -24,15 +24,15 @@ export interface ListenerOptions {
   /** 0: any free port. */
   readonly port: number;
   readonly report: Report<TransportEvent>;
-  /** Of plain HTTP; asked for when it listens. */
+  /** The plain HTTP routes. Called by `listen`. */
   readonly routes: () => HttpRoutes;
   readonly limits: TransportLimits;
-  /** `undefined`: whoever reaches the address is let in. */
+  /** `undefined` without TLS: connections are not authenticated here. */
   readonly security: Security | undefined;
   readonly onAccepted: (kind: PlaceKind, connection: Connection) => void;
 }
 
-/** Strangers that are closed when descriptors are short. */
+/** How many unauthenticated connections are closed when file descriptors run low. */
 const shedAtOnce = 8;
 
 export class Listener {
@@ -49,7 +49,7 @@ export class Listener {
       noDelay: true,
       requestTimeout: limits.httpTimeoutMs,
       headersTimeout: limits.httpTimeoutMs,
-      // How often the two are looked at.
+      // How often Node checks the two timeouts above.
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
     if (security !== undefined) {
@@ -78,11 +78,11 @@ export class Listener {
     this.server.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
   }
 
-  /** Rejects with `CONFIG`, naming the address and what to do, when it cannot be listened on. */
+  /** Rejects with `CONFIG`, naming the address and a remedy, if it cannot be bound. */
   listen(): Promise<{ port: number }> {
     const { host, port, report, limits, routes } = this.options;
     const { httpBodyBytesMax: bodyBytesMax, httpTimeoutMs: timeoutMs } = limits;
-    // May be called again after a name was not known.
+    // `listen` may be retried after a DNS failure.
     this.server.removeAllListeners('request');
     const http = new HttpTurns({ routes: routes(), report, bodyBytesMax, timeoutMs });
     this.server.on('request', (request, response) => {
@@ -92,54 +92,54 @@ export class Listener {
     return listenOn(this.server, { host, port, report });
   }
 
-  /** Whoever is at the other side has said who it is. Returns why there is no place for it. */
+  /** Gives an identified connection a slot. Returns the reason if none is free. */
   admit(socket: Socket, kind: PlaceKind): NoPlace | undefined {
     return this.doors.admit(this.below(socket), kind);
   }
 
-  /** The socket is being closed: it gives up its place, and is the first to go when strangers come. */
+  /** Frees the slot of a closing socket. It can then be evicted like an unauthenticated one. */
   release(socket: Socket): void {
     this.doors.release(this.below(socket))?.destroy();
   }
 
-  /** Closes some strangers, those that were silent longest, for their descriptors. */
+  /** Closes a few of the longest-idle unauthenticated connections to free file descriptors. */
   shed(): void {
     for (let count = 0; count < shedAtOnce; count++) this.doors.shed()?.destroy();
   }
 
-  /** Connections that have not said who they are, plain HTTP among them. */
+  /** The number of unauthenticated connections, including plain HTTP. */
   get strangers(): number {
     return this.doors.strangerCount;
   }
 
-  /** Accepts nothing more; resolves when every connection is closed. Links are the owner's to close. */
+  /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
   close(): Promise<void> {
     return new Promise((resolve) => {
-      // The only error there is says that the server was not listening.
+      // The only possible error is that the server was not listening.
       this.server.close(() => resolve());
     });
   }
 
-  /** Destroys all connections that are no links, whatever they wait for. */
+  /** Destroys all connections that are not admitted links, whatever their state. */
   destroyConnections(): void {
     this.server.closeAllConnections();
     for (let left = this.doors.shed(); left !== undefined; left = this.doors.shed()) left.destroy();
   }
 
-  /** To be called when what `security` shows and trusts has changed. */
+  /** Call this after the TLS policy in `security` has changed. */
   renew(): void {
     this.secure?.renew();
   }
 
-  /** The connection that has the place. */
+  /** The underlying TCP socket, which is what admission control tracks. */
   private below(socket: Socket): Socket {
     return this.secure?.below(socket) ?? socket;
   }
 
   private upgrade(request: IncomingMessage, duplex: Duplex, head: Buffer): void {
     duplex.on('error', () => duplex.destroy());
-    // Browsers always name the origin of the page. Without this check any page that a developer has open
-    // could write to the node on his machine.
+    // Browsers always send an Origin header. Without this check, any web page could write to a node on the
+    // developer's machine.
     if (request.headers.origin !== undefined)
       return refuseConnection(duplex, 403, 'pages may not connect to a node');
     const kind = kindOf(pathOf(request));

@@ -1,5 +1,4 @@
-// Binds a server to its address, and hears of what goes wrong with it from then on: an error that nobody
-// hears would end the process.
+// Binds a server to its address and reports its later errors, which would crash the process if unhandled.
 
 import type { AddressInfo, Server } from 'node:net';
 import type { Report } from '../base/env.js';
@@ -13,7 +12,7 @@ export interface Binding {
   readonly report: Report<TransportEvent>;
 }
 
-/** Rejects with `CONFIG`, naming the address and what to do, when it cannot be listened on. */
+/** Rejects with `CONFIG`, naming the address and a remedy, if it cannot be bound. */
 export function listenOn(server: Server, { host, port, report }: Binding): Promise<{ port: number }> {
   return new Promise((resolve, reject) => {
     const onError = (error: NodeJS.ErrnoException): void => reject(cannotListen(host, port, error));

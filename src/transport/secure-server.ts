@@ -1,5 +1,5 @@
-// The HTTPS server of a node's address. Must look at no byte of a request before the certificate was judged
-// (security.ts). Whoever is refused is told why, and hears nothing else; so is who speaks HTTP without TLS.
+// The node's HTTPS server. It must not read any part of a request before the certificate is verified
+// (security.ts). A rejected client, or one that sends plain HTTP, receives the reason and nothing else.
 
 import { createServer, type Server } from 'node:https';
 import type { ServerOptions } from 'node:http';
@@ -18,9 +18,9 @@ export interface SecureServerOptions {
   readonly security: Security;
   readonly limits: Pick<TransportLimits, 'httpTimeoutMs' | 'handshakesMax'>;
   readonly report: Report<TransportEvent>;
-  /** Whether a member is connected from the same address: such handshakes go first. */
+  /** Whether a member is connected from the same address. Such handshakes get priority. */
   readonly isFromMember: (socket: Socket) => boolean;
-  /** A handshake begins. Until now the connection had to wait for it, so its silence says nothing. */
+  /** Called when a handshake starts. The time spent in the queue must not count as idle time. */
   readonly onHandshake: (socket: Socket) => void;
 }
 
@@ -30,20 +30,25 @@ const plainWords =
   'this address speaks TLS, and the request came without it: clients of kvorum need ca, cert and key ' +
   '(KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY), members tls in their cluster file, others https://';
 
-/** To judge one again takes half a millisecond, and there may be thousands. */
+/**
+ * Certificates re-verified per event-loop tick. Each takes half a millisecond, and there may be thousands.
+ */
 const judgedAtOnce = 8;
 
 export class SecureServer {
   readonly server: Server;
   private readonly options: SecureServerOptions;
   private readonly handshakes: Handshakes;
-  /** Accepted, and not through the handshake yet. */
+  /** Accepted sockets that have not finished the handshake. */
   private readonly accepted = new Map<string, Socket>();
-  /** Of those that wait for it: a socket tells of its end only when all before that was taken from it. */
+  /**
+   * The first bytes of queued sockets. They are read early because a socket emits `end` only after its data
+   * is consumed.
+   */
   private readonly firstBytes = new WeakMap<Socket, Buffer>();
-  /** The accepted socket below a secured one, and who is at the other end. */
+  /** The underlying TCP socket and the verified identity of each TLS socket. */
   private readonly entered = new WeakMap<object, { readonly below: Socket; readonly proven: Proven }>();
-  /** Let in and not gone, whatever they have asked for so far. */
+  /** All open, verified sockets, whether HTTP or WebSocket. */
   private readonly inside = new Set<TLSSocket>();
 
   constructor(options: SecureServerOptions) {
@@ -63,7 +68,7 @@ export class SecureServer {
     this.server.on('secureConnection', (socket) => this.secured(socket, serve));
   }
 
-  /** The socket that was accepted; `socket` itself where it is none that came through a handshake. */
+  /** The TCP socket under a TLS socket. Any other socket is returned unchanged. */
   below(socket: Socket): Socket {
     return this.entered.get(socket)?.below ?? socket;
   }
@@ -72,14 +77,14 @@ export class SecureServer {
     return this.entered.get(socket)?.proven;
   }
 
-  /** To be called when what `security` shows and trusts has changed: who lost his trust is cut off. */
+  /** Applies a changed TLS policy, and closes the connections that are no longer trusted. */
   renew(): void {
     const { security, limits } = this.options;
     this.server.setSecureContext(security.serverOptions(limits.httpTimeoutMs));
     this.cutOff([...this.inside], 0, 0);
   }
 
-  /** Goes on in later turns of the loop, in which others are served. */
+  /** Re-verifies the sockets in batches, yielding to the event loop between them. */
   private cutOff(sockets: readonly TLSSocket[], from: number, closed: number): void {
     const { security, report } = this.options;
     const end = from + judgedAtOnce;
@@ -101,7 +106,7 @@ export class SecureServer {
       clearTimeout(patience);
     });
     const patience = setTimeout(() => socket.destroy(), this.options.limits.httpTimeoutMs);
-    // Whoever says nothing takes no turn from others.
+    // A socket joins the handshake queue only after it sends something, so idle ones delay no others.
     whenHeard(socket, (bytes) => {
       clearTimeout(patience);
       if (bytes[0] !== handshakeByte) return refuseConnection(socket.resume(), 400, plainWords, 'PROTOCOL');
@@ -113,7 +118,7 @@ export class SecureServer {
   private secured(socket: TLSSocket, serve: (socket: Socket) => void): void {
     const below = this.accepted.get(nameOf(socket));
     if (below === undefined) {
-      // It was closed meanwhile.
+      // The TCP socket was closed during the handshake.
       socket.destroy();
       return;
     }
@@ -146,14 +151,14 @@ function whenHeard(socket: Socket, heard: (bytes: Buffer) => void): void {
   else heard(bytes);
 }
 
-/** The other side has not waited for its handshake. */
+/** Handles a client that disconnects while queued for its handshake. */
 function giveUp(this: Socket): void {
   this.destroy();
 }
 
 /**
- * Takes the server's own listener away from it, to be called when it is time. The server still keeps account
- * of what it serves: deadlines of requests, and whom to close at its end.
+ * Detaches the server's built-in listener and returns it, so that it can be called later. The server still
+ * tracks the connections it serves, for request timeouts and shutdown.
  */
 function takeOver(server: NetServer, event: string): (socket: Socket) => void {
   const [own] = server.listeners(event);
@@ -161,7 +166,10 @@ function takeOver(server: NetServer, event: string): (socket: Socket) => void {
   return (socket) => void (own as (this: NetServer, socket: Socket) => void).call(server, socket);
 }
 
-/** One for each connection that is open: who has one port may come to several addresses of this machine. */
+/**
+ * A unique key for an open connection. It includes the local address, because one remote port can connect to
+ * several of them.
+ */
 function nameOf({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }

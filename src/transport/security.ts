@@ -1,7 +1,6 @@
-// TLS at a node's address and on the links that it dials: what this node shows, whom it lets in and to whom
-// it speaks. Members are told from clients by the protocol that they ask for in the handshake (ALPN). Must
-// let nobody in, and say nothing to anybody, whose certificate was not judged. So no session is ever resumed:
-// that would skip the certificate.
+// The node's TLS policy for inbound and outbound connections: the certificate it presents and the peers it
+// accepts. ALPN distinguishes members from clients. No data may be exchanged before the certificate is
+// verified, so sessions are never resumed: resumption skips the certificate.
 
 import { constants, type X509Certificate } from 'node:crypto';
 import type { ServerOptions } from 'node:https';
@@ -13,18 +12,18 @@ import { isNameOf, uriOf } from '../certificates/identity.js';
 import { chainFaultOf, judge, refusalOf, type IdentityRules } from '../certificates/judge.js';
 import type { PlaceKind } from './doors.js';
 
-/** What a node shows others in handshakes, and whom it takes: replaced as a whole. */
+/** The node's credentials and its rules for accepting peers. Always replaced as a whole. */
 export interface TlsPolicy {
   readonly credentials: Credentials;
   readonly rules: IdentityRules;
-  /** `none`: clients may come without a certificate; one that is shown is judged all the same. */
+  /** `none` makes client certificates optional. One that is presented is still verified. */
   readonly clients: 'required' | 'none';
 }
 
-/** Who came, by the certificate that was shown in the handshake. */
+/** The role and identity that a TLS handshake established. */
 export interface Proven {
   readonly as: PlaceKind;
-  /** `undefined`: a client without a certificate. */
+  /** `undefined` for a client without a certificate. */
   readonly identity: Identity | undefined;
 }
 
@@ -35,14 +34,17 @@ const notTrusted = 'its authority is not trusted any more';
 export class Security {
   private policy: TlsPolicy;
   private readonly certificates = new WeakMap<TLSSocket, X509Certificate>();
-  /** To make one takes as long as a handshake, and a member that is down is dialed again and again. */
+  /**
+   * Cached, because creating a context costs as much as a handshake and a member that is down is redialed
+   * often.
+   */
   private dialing: SecureContext | undefined;
 
   constructor(policy: TlsPolicy) {
     this.policy = policy;
   }
 
-  /** Handshakes and links that come from now on are judged by this one. Returns whether it shows the same. */
+  /** Applies the policy to future handshakes and links. Returns whether the credentials are unchanged. */
   replace(policy: TlsPolicy): boolean {
     const isSame = policy.credentials === this.policy.credentials;
     this.policy = policy;
@@ -53,18 +55,20 @@ export class Security {
   serverOptions(handshakeTimeoutMs: number): ServerOptions {
     return {
       ...this.policy.credentials.forTls(),
-      // Judged here, so that whoever is refused can be told why.
+      // `judgeAccepted` verifies the certificate instead, so that a rejected client can be given the reason.
       requestCert: true,
       rejectUnauthorized: false,
       minVersion: 'TLSv1.2',
       ALPNProtocols: [protocols.member, protocols.client],
-      // Who came is judged once: nobody may show another certificate later, or hold up answers meanwhile.
+      // A connection is verified only once. Renegotiation could swap the certificate or stall responses.
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
       handshakeTimeout: handshakeTimeoutMs,
     };
   }
 
-  /** Throws `IDENTITY` or `DENIED`: nothing may be read of it. */
+  /**
+   * Verifies an inbound connection. Throws `IDENTITY` or `DENIED`, in which case nothing may be read from it.
+   */
   judgeAccepted(socket: TLSSocket): Proven {
     const as = socket.alpnProtocol === protocols.member ? 'member' : 'client';
     const leaf = this.certificateOf(socket);
@@ -79,7 +83,7 @@ export class Security {
     return { as, identity };
   }
 
-  /** A connection to a member. Nothing is sent on it before the other side was judged. */
+  /** Connects to a member. Nothing is sent before its certificate is verified. */
   connect(peerId: NodeId, host: string, port: number): TLSSocket {
     this.dialing ??= createSecureContext({ ...this.policy.credentials.forTls(), minVersion: memberVersion });
     const socket: TLSSocket = connect({
@@ -87,9 +91,9 @@ export class Security {
       port,
       secureContext: this.dialing,
       ALPNProtocols: [protocols.member],
-      // Said, so that no variable of the environment says otherwise.
+      // Set explicitly, so that no environment variable can turn it off.
       rejectUnauthorized: true,
-      // Its name is in its certificate; the address may be anything.
+      // The peer is identified by its certificate, not by its host name.
       servername: '',
       checkServerIdentity: () => {
         try {
@@ -103,7 +107,10 @@ export class Security {
     return socket;
   }
 
-  /** Throws `IDENTITY` or `DENIED` unless the node that is meant is at the other end. */
+  /**
+   * Verifies an outbound connection. Throws `IDENTITY` or `DENIED` unless the remote side is the node
+   * `peerId`.
+   */
   judgeDialed(socket: TLSSocket, peerId: NodeId): Identity {
     const leaf = this.certificateOf(socket);
     if (leaf === undefined) throw refusalOf(leaf, `node ${peerId} must show one`);
@@ -115,8 +122,8 @@ export class Security {
   }
 
   /**
-   * Whether whoever is at the other end of an open connection would be let in again. Expiry is judged in
-   * handshakes only: nobody is cut off for a date.
+   * Whether the current policy still accepts an open connection. Expiry is checked only in handshakes and
+   * never closes a connection.
    */
   isStillTrusted(socket: TLSSocket): boolean {
     const { rules, clients } = this.policy;
@@ -131,7 +138,10 @@ export class Security {
     }
   }
 
-  /** Node 20 tells a client of the server's certificate once: each later call finds the next of the chain. */
+  /**
+   * Cached, because on Node 20 a client gets the server's certificate only once: each later call returns the
+   * next one in the chain.
+   */
   private certificateOf(socket: TLSSocket): X509Certificate | undefined {
     const certificate = this.certificates.get(socket) ?? socket.getPeerX509Certificate();
     if (certificate !== undefined) this.certificates.set(socket, certificate);
@@ -146,7 +156,7 @@ export class Security {
   /** Throws `IDENTITY` unless the chain ends at a CA that is trusted and valid at this moment. */
   private validChainOf(leaf: X509Certificate): Chain {
     const chain = this.chainOf(leaf);
-    // Its handshake may have begun when others were trusted.
+    // The trusted CAs may have changed since the handshake started.
     if (!chain.isTrusted) throw refusalOf(leaf, notTrusted);
     if (this.policy.credentials.hasValidAnchor(chain, Date.now())) return chain;
     throw refusalOf(leaf, 'the trusted CA above it has expired or is not valid yet');
@@ -166,7 +176,10 @@ function checkMember(socket: TLSSocket, leaf: X509Certificate, { kind }: Identit
   throw refusalOf(leaf, `members speak ${protocols.member}, not ${socket.alpnProtocol}`);
 }
 
-/** At a server the code itself stands where the type says an error. */
+/**
+ * Describes the verification error. On a server, `authorizationError` is a code string despite its declared
+ * type.
+ */
 function wordsOf({ authorizationError: found }: TLSSocket): string {
   const code = found instanceof Error ? found.message : String(found);
   return chainFaultOf(code);

@@ -1,7 +1,6 @@
-// The real `Network`: WebSockets over the node's one HTTP address. Owns all links and dialers, gives each
-// link its number, and passes on what happens as calls to one handler: for each link opened, its messages in
-// order, gone once. May lose what was sent when a link breaks; never throws into the node for what the other
-// side did.
+// The production `Network`, built on WebSockets at the node's HTTP address. It owns all links and dialers and
+// assigns link ids. For each link the handler sees one open event, the messages in order, and at most one
+// close event. Messages may be lost when a link breaks, and remote misbehavior never throws into the node.
 
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -24,18 +23,21 @@ export interface WebSocketNetworkOptions {
   /** 0: any free port. */
   readonly port: number;
   readonly report: Report<TransportEvent>;
-  /** Of plain HTTP; asked for when it listens. */
+  /** The plain HTTP routes. Called by `listen`. */
   readonly routes: () => HttpRoutes;
-  /** What differs from `defaultTransportLimits`. */
+  /** Overrides of `defaultTransportLimits`. */
   readonly limits?: Partial<TransportLimits>;
-  /** Default: no TLS, and nobody has to prove who he is. */
+  /** Default: no TLS and no certificate authentication. */
   readonly tls?: TlsPolicy | undefined;
 }
 
-/** Between two links that are replaced: each is up again before the next one goes. */
+/** The delay between link replacements, so that each link is up again before the next is replaced. */
 const replacePauseMs = 1_000;
 
-/** Links are looked at in this many groups in turn, so that pinging thousands never holds up the loop. */
+/**
+ * Liveness checks go round-robin over this many groups, so that pinging thousands of links never blocks the
+ * event loop.
+ */
 const lookGroups = 32;
 
 export class WebSocketNetwork implements Network {
@@ -82,18 +84,18 @@ export class WebSocketNetwork implements Network {
       onFailed: (dialer, reason, isRefused) => this.dialFailed(dialer, reason, isRefused),
     };
     this.lookTimer = setInterval(() => this.look(), this.limits.pingIntervalMs / lookGroups);
-    // A process is not kept alive by the wish to ping.
+    // The ping timer must not keep the process alive.
     this.lookTimer.unref();
   }
 
-  /** Who hears of links and messages from now on. Comes before `listen` and `dial`. */
+  /** Sets the receiver of link events and messages. Call it before `listen` and `dial`. */
   setHandler(handler: NetworkHandler): void {
     this.handler = handler;
   }
 
   /**
-   * Begins to accept. Rejects with `CONFIG`, naming host, port and what to do, when the address cannot be
-   * used.
+   * Starts accepting. Rejects with `CONFIG`, naming the host, the port and a remedy, if the address cannot be
+   * bound.
    */
   listen(): Promise<{ port: number }> {
     this.currentHandler();
@@ -101,8 +103,8 @@ export class WebSocketNetwork implements Network {
   }
 
   /**
-   * Closes all links and the address, and resolves when they are closed. No call to the handler comes after
-   * this.
+   * Closes all links and the listener, and resolves when they are closed. The handler is not called
+   * afterwards.
    */
   stop(): Promise<void> {
     this.stopping ??= this.closeAll();
@@ -120,7 +122,7 @@ export class WebSocketNetwork implements Network {
     dialer.start();
   }
 
-  /** Also closes the link to the peer that is open, as `close` does. */
+  /** Also closes the open link to the peer, as `close` does. */
   stopDialing(peerId: NodeId): void {
     const dialer = this.dialers.get(peerId);
     if (dialer === undefined) return;
@@ -139,7 +141,7 @@ export class WebSocketNetwork implements Network {
     return this.links.get(link)?.bufferedBytes ?? 0;
   }
 
-  /** A dialed link is dialed again after this, as long as `stopDialing` is not called. */
+  /** An outbound link is redialed afterwards, unless `stopDialing` is called. */
   close(link: LinkId, reason: string): void {
     const open = this.links.get(link);
     if (open === undefined) return;
@@ -175,9 +177,8 @@ export class WebSocketNetwork implements Network {
   }
 
   /**
-   * From now on this node shows and trusts other certificates. Whoever came and would not be let in again is
-   * cut off. Where it is the credentials that have changed, the links that this node dialed are replaced by
-   * new ones, one after the other. Only for a network that has TLS.
+   * Replaces the TLS policy, and closes the inbound connections that it rejects. If the credentials changed,
+   * outbound links are replaced one at a time. Requires a network with TLS.
    */
   renew(policy: TlsPolicy): void {
     const security = defined(this.security, 'the security that is renewed');
@@ -187,21 +188,21 @@ export class WebSocketNetwork implements Network {
     for (const dialer of isSame ? [] : this.dialers.values()) {
       setTimeout(() => dialer.replace(), (delayMs += replacePauseMs)).unref();
     }
-    // By then each peer was dialed anew, if that was possible: what is left are links of before.
+    // By then every reachable peer has been redialed, so only links that could not be replaced are affected.
     setTimeout(() => this.dropUntrusted(security), delayMs + this.limits.dialTimeoutMs).unref();
   }
 
-  /** Descriptors are short: connections go that nobody has said anything on. */
+  /** Closes some unauthenticated connections when file descriptors run low. */
   shed(): void {
     this.listener.shed();
   }
 
-  /** Connections that have not said who they are, plain HTTP among them. */
+  /** The number of unauthenticated connections, including plain HTTP. */
   get strangers(): number {
     return this.listener.strangers;
   }
 
-  /** Peers that this node dialed and would not believe any more. */
+  /** Drops the outbound links whose peer is no longer trusted. */
   private dropUntrusted(security: Security): void {
     for (const id of [...this.dialedBy.keys()]) {
       const link = this.links.get(id);
@@ -222,7 +223,7 @@ export class WebSocketNetwork implements Network {
     const bufferedBytesMax = isClient ? clientBufferedBytesMax : peerBufferedBytesMax;
     const link = this.open({ ...connection, cameAs: kind, bufferedBytesMax });
     if (isClient) {
-      // A socket says so when nothing waits any more, after it had asked to wait: far below a backlog.
+      // A socket emits `drain` after exceeding its high-water mark, which is far below `linkBacklogBytes`.
       socket.on('drain', () => {
         if (this.links.has(link.id)) this.currentHandler().onClientDrained(link.id);
       });
@@ -239,7 +240,7 @@ export class WebSocketNetwork implements Network {
     if (older !== undefined) this.replaced(older);
   }
 
-  /** Another link to the same peer has taken its place. */
+  /** Closes a link that a newer one to the same peer has replaced. */
   private replaced(id: LinkId): void {
     const link = this.links.get(id);
     if (link === undefined) return;
@@ -272,7 +273,7 @@ export class WebSocketNetwork implements Network {
     dialer?.linkGone();
   }
 
-  /** Takes the link out of all tables; returns who dialed it. */
+  /** Removes the link from all tables. Returns its dialer, if any. */
   private forget(link: Link): Dialer | undefined {
     const dialer = this.dialedBy.get(link.id);
     this.links.delete(link.id);
@@ -288,7 +289,9 @@ export class WebSocketNetwork implements Network {
     this.cutBuffers();
   }
 
-  /** Only when the process holds much outside its heap, whatever it is, each link is asked. */
+  /**
+   * Enforces the shared buffer budget. The links are scanned only when the process's off-heap memory is high.
+   */
   private cutBuffers(): void {
     const { bufferedBytesMax: bytesMax } = this.limits;
     if (process.memoryUsage().arrayBuffers < bytesMax / 2) return;
@@ -334,7 +337,7 @@ export class WebSocketNetwork implements Network {
   }
 }
 
-/** Short enough for the reason of a close. */
+/** The message must fit into a WebSocket close reason. */
 function noPlace(reason: NoPlace, limits: TransportLimits, { remoteAddress }: Socket): KvorumError {
   const { clientsMax, addressClientsMax } = limits;
   const message =

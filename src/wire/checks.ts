@@ -1,7 +1,7 @@
-// Checks of single positions of an unpacked frame. What the unpacker yields has the types its sender chose;
-// nothing of it may be used before one of these has seen it. Every function takes the array, the position and
-// the field's name, returns the value in its type, and throws `PROTOCOL` naming position, field, what was
-// expected and what was there.
+// Validators for the fields of an unpacked frame. The sender controls the types of unpacked values, so none
+// may be used before it passes one of these. Each takes the array, the position and the field name, and
+// returns the typed value. Otherwise it throws `PROTOCOL`, naming the position, the field, and the expected
+// and actual value.
 
 import { toByteString, type ByteString } from '../base/bytes.js';
 import type { NodeId } from '../base/env.js';
@@ -26,7 +26,7 @@ export function uintAt(
 ): number {
   const value = frame[position];
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) {
-    return value + 0; // -0, which a float can carry, becomes 0
+    return value + 0; // Normalizes a float's -0 to 0.
   }
   return refuse(position, name, `an integer ${min} .. ${max}`, value);
 }
@@ -82,7 +82,7 @@ export function arrayAt(frame: WireArray, position: number, name: string, max: n
   return refuse(position, name, `an array of at most ${max}`, value);
 }
 
-/** A flat list of at most `itemsMax` items, each of `itemPositions` positions in a row. */
+/** A flat list of at most `itemsMax` items, each taking `itemPositions` consecutive positions. */
 export function listAt(
   frame: WireArray,
   position: number,
@@ -105,7 +105,7 @@ function isPrintableAscii(text: string, max: number): boolean {
   return true;
 }
 
-/** Throws `PROTOCOL` naming position and field, what was expected and what is there. */
+/** Throws `PROTOCOL`, naming the position, the field, and the expected and actual value. */
 export function refuse(position: number, name: string, expected: string, value: unknown): never {
   const message = `position ${position} (${name}) must be ${expected}, not ${describe(value)}`;
   throw new KvorumError('PROTOCOL', message, { details: { position, field: name } });

@@ -1,8 +1,7 @@
-// Values to bytes and back: the one msgpackr instance, and what is common to the frames of all protocols.
-// Must never unpack what `scan` has not passed, and never give out bytes that a later call overwrites or that
-// keep a larger buffer alive. What is encoded here is within the limits that the other side enforces: a
-// message that would be refused for ever must fail where it is made, not close the connection again and
-// again.
+// The msgpack layer shared by all protocols, with the only msgpackr instance. It unpacks only bytes that
+// passed `scan`, and never returns bytes that a later call overwrites or that pin a larger buffer. Encoding
+// enforces the receiver's limits: a message that can never be accepted must fail at the sender rather than
+// close the connection on every retry.
 
 import { RESET_BUFFER_MODE, Packr } from 'msgpackr/pack';
 import { asBuffer, pooledCopy } from '../base/bytes.js';
@@ -11,7 +10,7 @@ import { wireLimits } from './limits.js';
 import { scan } from './scan.js';
 import { describe, type WireArray, type WireFrame, type WireValue } from './values.js';
 
-// Positional arrays without records: the bytes then depend on the value alone, not on what was packed before.
+// Positional arrays without msgpackr records, so the bytes depend only on the value and not on earlier calls.
 const packr = new Packr({
   useRecords: false,
   mapsAsObjects: false,
@@ -22,15 +21,14 @@ const packr = new Packr({
 });
 
 /**
- * After a larger message the packer's grown buffer is given up. One with the largest value must be below: it
- * would grow to four times that again for each.
+ * The packer's buffer is released after a larger message. A message with the largest value must stay below
+ * this, or the buffer would regrow to four times its size for each one.
  */
 const scratchBytesMax = 1_572_864;
 
 /**
- * The value as msgpack, in bytes of its own. The packer works in one buffer that is used again and the result
- * is copied out of it: measured as fast as handing out views into the packer's slabs, without pinning a slab
- * per view.
+ * Packs a value as msgpack. The packer reuses one buffer and the result is copied out of it. That measures as
+ * fast as returning views into the packer's slabs, and pins no slab.
  */
 export function packValue(value: WireValue): Uint8Array {
   const bytes = pooledCopy(packr.pack(value, RESET_BUFFER_MODE));
@@ -39,7 +37,8 @@ export function packValue(value: WireValue): Uint8Array {
 }
 
 /**
- * The one array that `bytes` are. Binaries in it are views into `bytes`. Throws `PROTOCOL` for anything else.
+ * Unpacks bytes that hold exactly one array, and throws `PROTOCOL` otherwise. Binaries are views into
+ * `bytes`.
  */
 export function unpackArray(bytes: Uint8Array): WireArray {
   scan(bytes);
@@ -54,8 +53,8 @@ export function unpackArray(bytes: Uint8Array): WireArray {
 }
 
 /**
- * One message of all frames. Throws `TOO_LARGE` when it is over what receivers accept; only frames that were
- * bounded before, or few of them, belong here: otherwise use `packMessages`.
+ * Packs all frames into one message. Throws `TOO_LARGE` if it exceeds the receiver's limits, so use
+ * `packMessages` unless the frames are few or already bounded.
  */
 export function packMessage(frames: readonly WireFrame[]): Uint8Array {
   let values = 1;
@@ -67,8 +66,8 @@ export function packMessage(frames: readonly WireFrame[]): Uint8Array {
 }
 
 /**
- * The frames in order, in as few messages as keep to `messageBytesTarget`; a larger frame gets a message of
- * its own. Throws `TOO_LARGE` when a single frame is over what receivers accept.
+ * Packs the frames in order into as few messages as `messageBytesTarget` allows. A larger frame gets its own
+ * message. Throws `TOO_LARGE` if a single frame exceeds the receiver's limits.
  */
 export function packMessages(frames: readonly WireFrame[]): Uint8Array[] {
   const messages: Uint8Array[] = [];
@@ -89,9 +88,9 @@ export function packMessages(frames: readonly WireFrame[]): Uint8Array[] {
 }
 
 /**
- * Unpacks a message of the protocol `name` and decodes each of its frames; `decode` gives `undefined` for a
- * number that it does not know. Throws `PROTOCOL` with the number of the frame, from 0, and what is wrong in
- * it; nothing of such a message is given out.
+ * Unpacks a message of the protocol `name` and decodes its frames. `decode` returns `undefined` for an
+ * unknown frame number. If any frame is invalid, nothing is returned: it throws `PROTOCOL` with the frame's
+ * index and the problem.
  */
 export function decodeFrames<T>(
   bytes: Uint8Array,
@@ -104,7 +103,7 @@ export function decodeFrames<T>(
   return decoded;
 }
 
-/** One frame of an unpacked message, as `decodeFrames` does all. */
+/** Like `decodeFrames`, for one frame of an unpacked message. */
 export function decodeFrame<T>(
   frames: WireArray,
   at: number,
@@ -145,8 +144,8 @@ function countValues(frame: WireFrame): number {
 }
 
 /**
- * At least the bytes that a frame packs to, and at least 5 for every value: so frames that keep to
- * `messageBytesTarget` keep to `elementsMax` as well.
+ * An upper bound of a frame's packed size. It counts at least 5 bytes per value, so frames within
+ * `messageBytesTarget` are also within `elementsMax`.
  */
 function estimateBytes(frame: WireFrame): number {
   let bytes = 5;

@@ -1,6 +1,6 @@
-// What a position of a frame can hold: each kind of field is declared once, with how it is written and how it
-// is read and checked. Reading throws `PROTOCOL` naming position, field, what was expected and what is there;
-// writing checks nothing, but cuts texts that may be cut. A bound given here is one that receivers enforce.
+// The field types of frames, each with its encoder and validating decoder. Decoding throws `PROTOCOL`, naming
+// the position, the field, and the expected and actual value. Encoding validates nothing, but truncates free
+// text. Receivers enforce the bounds given here.
 
 import { fromByteString, toByteString, type ByteString } from '../base/bytes.js';
 import { assert } from '../base/assert.js';
@@ -18,7 +18,7 @@ export interface Field<T> {
   read(frame: WireArray, position: number, name: string): T;
 }
 
-/** Several positions in a row: what a frame, a record or an item of a list holds. */
+/** Consecutive positions that make up a frame, a record or a list item. */
 export interface Row<T> {
   readonly width: number;
   push(into: WireValue[], value: T): void;
@@ -27,7 +27,7 @@ export interface Row<T> {
 
 export type Fields = Readonly<Record<string, Field<unknown>>>;
 export type ValueOf<F> = F extends Field<infer T> ? T : never;
-/** What a row of the fields holds. */
+/** The object type described by the fields. */
 export type ValuesOf<F extends Fields> = { readonly [N in keyof F]: ValueOf<F[N]> };
 
 const asIs = <T extends WireValue>(value: T): WireValue => value;
@@ -39,7 +39,7 @@ export function uint(max: number = Number.MAX_SAFE_INTEGER, min = 0): Field<numb
 
 /** As `uint` without bounds. */
 export const count: Field<number> = uint();
-/** From 1. */
+/** An integer of at least 1. */
 export const positive: Field<number> = uint(Number.MAX_SAFE_INTEGER, 1);
 
 export const boolean: Field<boolean> = { write: asIs, read: booleanAt };
@@ -62,7 +62,7 @@ export const value: Field<Uint8Array> = bytes(kvLimits.valueBytesMax);
 /** Start of a range, which may be empty, or its exclusive end. */
 export const rangeBound: Field<ByteString> = byteString(fieldLimits.rangeBoundBytesMax);
 
-/** Text for people; what is over `max` characters is cut by the sender. */
+/** Free text. The sender truncates it to `max` characters. */
 export function text(max: number): Field<string> {
   return {
     write: (words) => words.slice(0, max),
@@ -74,7 +74,7 @@ export function ascii(max: number): Field<string> {
   return { write: asIs, read: (frame, position, name) => asciiAt(frame, position, name, max) };
 }
 
-/** A hash or an id in lower case. */
+/** A hash or an id in lower-case hexadecimal. */
 export function hex(digits: number): Field<string> {
   return { write: asIs, read: (frame, position, name) => hexAt(frame, position, name, digits) };
 }
@@ -83,7 +83,7 @@ export const nodeId: Field<NodeId> = { write: asIs, read: nodeIdAt };
 export const clusterId: Field<string> = ascii(fieldLimits.clusterIdLengthMax);
 export const message: Field<string> = text(fieldLimits.messageLengthMax);
 
-/** Nil for `undefined`. */
+/** Encodes `undefined` as nil. */
 export function optional<T>(field: Field<T>): Field<T | undefined> {
   return {
     write: (given) => (given === undefined ? undefined : field.write(given)),
@@ -92,13 +92,13 @@ export function optional<T>(field: Field<T>): Field<T | undefined> {
   };
 }
 
-/** As `clusterId`; the empty id of a node whose cluster is not formed yet is sent as nil. */
+/** Like `clusterId`, but the empty id of a node that is not bootstrapped is sent as nil. */
 export const clusterIdOrEmpty: Field<string> = {
   write: (id) => (id === '' ? undefined : id),
   read: (frame, position, name) => (frame[position] === null ? '' : clusterId.read(frame, position, name)),
 };
 
-/** One of some words, sent as its number; the numbers are 0, 1, 2 and so on. */
+/** A string enum, sent as its numeric code. The codes must be consecutive from 0. */
 export function word<W extends string>(numbers: Readonly<Record<W, number>>): Field<W> {
   const words = wordsByNumber(numbers);
   const isDense = words.length === Object.keys(numbers).length && !words.includes(undefined as never);
@@ -109,7 +109,7 @@ export function word<W extends string>(numbers: Readonly<Record<W, number>>): Fi
   };
 }
 
-/** The fields one after the other. `label` stands before their names in errors; empty: nothing does. */
+/** Consecutive fields. A non-empty `label` prefixes their names in errors. */
 export function row<F extends Fields>(label: string, fields: F): Row<ValuesOf<F>> {
   const read = readerOf(label, fields);
   const entries = Object.entries(fields);

@@ -1,8 +1,7 @@
-// A frame declared once: its number, its kind and its fields in the order of their positions give its type,
-// its encoder, its checked decoder and its arity. The number of a frame and the meaning of its positions
-// never change within a protocol version. A frame that is made very often may be encoded and decoded by hand
-// beside its declaration, or written into a message and read from it directly, without positions; the
-// declaration then still gives type and arity, and what both do must not differ.
+// Frame declarations. A frame's number, kind and ordered fields define its type, arity, encoder and
+// validating decoder. Numbers and positions never change their meaning within a protocol version. A hot frame
+// may add a hand-written codec (`byHand`), or a fast path that reads and writes message bytes directly
+// (`directly`). Both must behave exactly like the declaration.
 
 import { assert } from '../base/assert.js';
 import { checkArity } from './checks.js';
@@ -13,13 +12,16 @@ import type { MessageReader } from './message-reader.js';
 import type { MessageWriter } from './message-writer.js';
 import type { WireArray, WireFrame, WireValue } from './values.js';
 
-/** A frame without positions in between: both are about what follows its number. */
+/**
+ * A frame's fast path, which skips the intermediate array. Both functions handle the bytes after the frame
+ * number.
+ */
 export interface Direct<T> {
-  /** The same bytes as those of its declaration. */
+  /** Must produce the same bytes as the declaration. */
   readonly write: (into: MessageWriter, frame: T) => void;
-  /** What it reads is void when the reader finds it odd: the declaration decides about it then. */
+  /** If the reader sets `isOdd`, the result is discarded and the generic decoder runs instead. */
   readonly read: (from: MessageReader) => T;
-  /** Which of its frames `write` is for; `undefined`: all. */
+  /** Whether `write` supports this frame; `undefined` if it supports all. */
   readonly takes: ((frame: T) => boolean) | undefined;
 }
 
@@ -27,12 +29,12 @@ export interface Frame<T extends Kinded> {
   /** Position 0. */
   readonly number: number;
   readonly kind: string;
-  /** Positions, that of the number included. */
+  /** The number of positions, including the frame number. */
   readonly arity: number;
   readonly encode: (frame: T) => WireFrame;
-  /** Throws `PROTOCOL`, naming what is wrong. */
+  /** Throws `PROTOCOL` for a malformed frame. */
   readonly decode: (positions: WireArray) => T;
-  /** What a frame by hand was declared as. */
+  /** The generic declaration of a frame that has a hand-written codec. */
   readonly declared?: Frame<T>;
   readonly direct?: Direct<T>;
 }
@@ -41,7 +43,7 @@ export interface Kinded {
   readonly kind: string;
 }
 
-/** One object type instead of an intersection, with the comments of its fields. */
+/** Flattens an intersection into one object type, keeping the fields' doc comments. */
 type Flat<T> = { readonly [N in keyof T]: T[N] };
 type Declared<K extends string, F extends Fields> = Flat<{ readonly kind: K } & ValuesOf<F>>;
 
@@ -75,8 +77,8 @@ export function frame<K extends string, F extends Fields>(
 type Grown<T, L extends Fields> = Flat<T & { readonly [N in keyof L]?: ValueOf<L[N]> | undefined }>;
 
 /**
- * A frame with positions that came with a later format level: they are there only where they say something,
- * which nobody has to read who does not know them.
+ * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
+ * so older receivers can still read the frame without them.
  */
 export function grown<T extends Kinded, L extends Fields>(declared: Frame<T>, later: L): Frame<Grown<T, L>> {
   const names = Object.keys(later);
@@ -115,8 +117,8 @@ function isSomething(position: unknown): boolean {
 const versionFields = { protocolMin: count, protocolMax: count, formatLevelMax: count };
 
 /**
- * The first frame of a side: begins with its versions, and may be longer than this version knows. `later`:
- * what earlier versions do not send; absent then.
+ * Declares a side's first frame. It starts with the versions, and may have trailing fields unknown to this
+ * version. `later` holds the fields that earlier versions do not send.
  */
 export function hello<F extends Fields, L extends Fields = Record<never, never>>(
   number: number,
@@ -151,7 +153,7 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
   };
 }
 
-/** A hot frame: `decode` is called with an array of the declared arity. */
+/** Gives a hot frame a hand-written codec. `decode` is called with an array of the declared arity. */
 export function byHand<T extends Kinded>(
   declared: Frame<T>,
   encode: (frame: NoInfer<T>) => WireFrame,
@@ -169,7 +171,7 @@ export function byHand<T extends Kinded>(
   };
 }
 
-/** A frame that every request has: what comes out of the ordinary goes by its declaration. */
+/** Gives a hot frame a fast path. Unusual input falls back to the declaration. */
 export function directly<T extends Kinded>(
   declared: Frame<T>,
   write: (into: MessageWriter, frame: NoInfer<T>) => void,
@@ -184,18 +186,18 @@ export type FrameTable<T extends Kinded> = {
   readonly [K in T['kind']]: Frame<Extract<T, { readonly kind: K }>>;
 };
 
-/** Encoder of a union of frames, found by kind. */
+/** Encodes a union of frames, dispatching on `kind`. */
 export interface FrameEncoder<T extends Kinded> {
   readonly encode: (frame: T) => WireFrame;
-  /** False for a frame that has only positions: then nothing was written. */
+  /** Returns false and writes nothing if the frame has no fast path. */
   readonly writeDirectly: (into: MessageWriter, frame: T) => boolean;
 }
 
-/** … and its decoder, which finds them by number. */
+/** Adds the decoder, which dispatches on the frame number. */
 export interface FrameCodec<T extends Kinded> extends FrameEncoder<T> {
   /** `undefined` when position 0 is not the number of a frame of the union. */
   readonly decode: (positions: WireArray) => T | undefined;
-  /** `undefined` for what only `decode` can judge. */
+  /** Returns `undefined` if the frame needs the generic `decode`. */
   readonly readDirectly: (from: MessageReader) => T | undefined;
 }
 

@@ -1,11 +1,11 @@
-// Every bound of the wire, the same on every node and client: part of the protocol, not of the configuration.
+// The limits of the wire protocol. They are the same on every node and client, and are not configurable.
 
 import { kvLimits } from '../kv/commands.js';
 
-/** Bytes of one encoded command: the largest transaction, and room for what is before it. */
+/** The largest encoded command: the largest transaction plus its headers. */
 export const commandBytesMax: number = kvLimits.transactionBytesMax + 1_024;
 
-/** Longest `timeoutMs` of a request: also the longest delay that a timer of the platform takes. */
+/** The longest `timeoutMs` of a request, which is also the longest delay that `setTimeout` accepts. */
 export const timeoutMsMax: number = 2 ** 31 - 1;
 
 /** Bounds of single fields; part of the protocol. Lengths of text are in characters. */
@@ -14,35 +14,36 @@ export const fieldLimits = {
   clusterIdLengthMax: 64,
   addressLengthMax: 255,
   codeLengthMax: 64,
-  /** Longer messages of errors are cut by the sender. */
+  /** The sender truncates longer error messages. */
   messageLengthMax: 1_024,
   versionLengthMax: 64,
   topicLengthMax: 64,
   membersMax: 64,
-  /** The newest clusters that a restored one comes from. */
+  /** How many of its most recent source clusters a restored cluster remembers. */
   earlierClustersMax: 16,
-  /** Ids of removed members that are remembered, and tokens that were used. */
+  /** How many removed member ids and used join tokens are remembered. */
   removedMembersMax: 256,
   usedTokensMax: 256,
   /** Digits of a hash of 64 bits. */
   hashDigits: 16,
   /** Pairs of index and state hash in a status. */
   stateHashesMax: 64,
-  /** The largest number that a format level can have in any version: it takes one byte in an entry. */
+  /** The highest possible format level in any version, because an entry stores it in one byte. */
   formatLevelMax: 255,
   /** A range may start just after a key of the greatest length, which takes one byte more. */
   rangeBoundBytesMax: kvLimits.keyBytesMax + 1,
 } as const;
 
-/** Stands behind everything that a revision wrote: as large as a place within it can be. */
+/** The largest `sub`: a history position after all of a revision's writes. */
 export const subMax = 0xffff_ffff;
 
-/** Limits of the wire, the same for all. Bytes and counts that may arrive before anything is unpacked. */
+/** Limits on message sizes and counts, which bound the input before it is unpacked. */
 export const wireLimits = {
   /** One WebSocket message. */
   messageBytesMax: 4 * 1_048_576,
   /**
-   * What senders aim for, so that heartbeats never queue behind data; one larger entry or value is allowed.
+   * The size that senders aim for, so that heartbeats do not wait for large messages. A single entry or value
+   * may exceed it.
    */
   messageBytesTarget: 256 * 1024,
   depthMax: 16,
@@ -52,34 +53,34 @@ export const wireLimits = {
   pageRecordsMax: 10_000,
   /** Credit that a client may give a stream at once. */
   streamCreditBytesMax: 16 * 1_048_576,
-  /** Argument of a stream. */
+  /** The argument that opens a stream. */
   streamArgumentBytesMax: 64 * 1024,
-  /** Payload of one frame of a stream: a message of it alone is one that receivers accept. */
+  /** The payload of one stream frame, sized so that the frame alone fits into a message. */
   streamPayloadBytesMax: 4 * 1_048_576 - 64,
-  /** Ranges that one watch is about. */
+  /** Key ranges per watch. */
   watchRangesMax: 64,
-  /** Records of one chunk of a snapshot. */
+  /** Records per snapshot chunk. */
   chunkRecordsMax: 4_096,
-  /** Key of a record of a snapshot. */
+  /** The key of a snapshot record. */
   chunkKeyBytesMax: kvLimits.keyBytesMax + 64,
-  /** Value of such a record: a version of a key holds the key, its value and some numbers. */
+  /** The value of a snapshot record, which for a key version holds the key, its value and metadata. */
   chunkValueBytesMax: kvLimits.keyBytesMax + kvLimits.valueBytesMax + 1_024,
 } as const;
 
-/** Before the commands of an entry: level, two times, the number of commands. */
+/** An entry's header: format level, two times and the command count. */
 export const entryHeaderBytes = 21;
-/** Before each command of an entry: its length and that of its stamp. */
+/** The header of each command in an entry: its length and the length of its principal tag. */
 export const commandHeaderBytes = 5;
-/** What the leader says of a command of a client: a kind, and a principal. */
+/** The largest principal tag: a kind byte and a principal name. */
 export const stampBytesMax: number = 1 + kvLimits.principalBytesMax;
 
-/** Limits of one entry; a batch is closed before the next command would break one. */
+/** The limits of one entry. A batch is closed before the next command would exceed one. */
 export const entryLimits = {
   /** Commands in one entry. */
   commandsMax: 1_024,
-  /** Bytes of all its commands together, with their stamps, unless it holds a single one. */
+  /** The total size of its commands and their principal tags. A single command may exceed it. */
   bytesMax: 256 * 1_024,
-  /** Bytes of any payload: that of one largest command with its stamp. */
+  /** The largest payload: one command of maximum size with its principal tag. */
   payloadBytesMax: entryHeaderBytes + commandHeaderBytes + stampBytesMax + commandBytesMax,
   formationBytesMax: 64 * 1_024,
 } as const;

@@ -1,7 +1,7 @@
-// Reads frames straight from the bytes of a message: for the frames that every request has, in the form in
-// which honest senders write them. Whatever is not exactly that, `isOdd` says, and everything read is void:
-// then the declaration of the frame looks at the message, and says what is wrong with it or takes it. So this
-// needs no words, and must never accept what a declaration refuses, nor read it as something else.
+// The fast-path msgpack reader, which decodes hot frames directly from a message's bytes. It handles only the
+// encoding that kvorum's own senders produce. On anything else it sets `isOdd`: the results are discarded,
+// and the generic decoder accepts the message or reports the error. It must never accept what a declaration
+// rejects, or decode it differently.
 
 import { asBuffer, type ByteString } from '../base/bytes.js';
 import { wireLimits } from './limits.js';
@@ -12,10 +12,10 @@ export class MessageReader {
   isOdd = false;
   private bytes: Buffer = nothing;
   private at = 0;
-  /** In all arrays so far, as `scan` counts them. */
+  /** The elements of all arrays so far, counted as `scan` does. */
   private elements = 0;
 
-  /** At the first byte of a message. `end` must follow, or the message stays in memory. */
+  /** Starts reading a message. Call `end` afterwards, or the reader keeps it in memory. */
   begin(bytes: Uint8Array): void {
     this.bytes = asBuffer(bytes);
     this.at = 0;
@@ -23,7 +23,7 @@ export class MessageReader {
     this.isOdd = false;
   }
 
-  /** Whether the message is at its end, and nothing in it was odd. */
+  /** Returns whether the whole message was read on the fast path. */
   end(): boolean {
     const isWhole = !this.isOdd && this.at === this.bytes.length;
     this.bytes = nothing;
@@ -43,7 +43,7 @@ export class MessageReader {
     return token === 0xc3;
   }
 
-  /** Whether there is a nil, which is then passed. */
+  /** Consumes a nil if one is next, and returns whether it did. */
   isNil(): boolean {
     if (this.bytes[this.at] !== 0xc0) return false;
     this.at++;
@@ -80,7 +80,7 @@ export class MessageReader {
   }
 
   private anyUint(): number {
-    // Beyond the end there is nothing, which is no number either.
+    // Treat the end of the input as nil, which fails like any other non-number.
     const token = this.bytes[this.at++] ?? 0xc0;
     if (token < 0x80) return token;
     if (token === 0xcc) return this.number(1);
@@ -89,7 +89,7 @@ export class MessageReader {
     if (token !== 0xcb || this.at + 8 > this.bytes.length) return this.odd();
     const value = this.bytes.readDoubleBE(this.at);
     this.at += 8;
-    // As elsewhere, -0 becomes 0.
+    // Normalizes -0 to 0, as `uintAt` does.
     return Number.isSafeInteger(value) ? value + 0 : this.odd();
   }
 

@@ -1,23 +1,22 @@
-// Writes frames straight into the bytes of a message, without an array of positions in between: for the
-// frames that every request has. Byte for byte what the packer makes of the same positions. Must never give
-// out bytes that a later message overwrites.
+// The fast-path msgpack writer, which encodes hot frames directly into a message's bytes. Its output is
+// identical to msgpackr's for the same values. It never returns bytes that a later message overwrites.
 
 import { pooledBytes, pooledCopy, writeByteString, type ByteString } from '../base/bytes.js';
 
 /** The longest header of an array. */
 const headerBytesMax = 5;
 const firstBytes = 65_536;
-/** A buffer that has grown beyond is given up after its message. */
+/** A buffer that has grown beyond this size is released before the next message. */
 const keptBytesMax = 3 * 1_048_576;
-/** A longer binary is copied once, into its message, and not into the buffer first. */
+/** A longer binary bypasses the scratch buffer and is copied only once, into its message. */
 const inlineBytesMax = 8_192;
-/** Up to this length a loop is done before a call of Node's own code has begun. */
+/** Up to this length a loop is faster than a call into Node's native code. */
 const shortBytesMax = 32;
 
-/** Writes the bytes of `source` into room that is known to be there. */
+/** Writes the bytes of `source` into a buffer that the caller has sized. */
 type Write<Source> = (into: Buffer, at: number, source: Source) => void;
 
-/** A binary that is not in the buffer, and the position there that it stands before. */
+/** A binary that bypasses the scratch buffer, and the buffer offset at which it is inserted. */
 interface External {
   readonly at: number;
   readonly length: number;
@@ -29,7 +28,7 @@ export class MessageWriter {
   private buffer = Buffer.allocUnsafeSlow(firstBytes);
   private start = headerBytesMax;
   private end = headerBytesMax;
-  /** Of frames that are not taken yet, in their order. */
+  /** The external binaries of frames not yet taken, in order. */
   private external: External[] = [];
   private externalBytes = 0;
 
@@ -41,19 +40,21 @@ export class MessageWriter {
     this.externalBytes = 0;
   }
 
-  /** Where the next value goes. */
+  /** The offset of the next value. */
   get at(): number {
     return this.end;
   }
 
-  /** What a message of all that was written since the last one takes at most. */
+  /** An upper bound of the size of a message with everything written since the last `take`. */
   get bytes(): number {
     return this.end - this.start + this.externalBytes + headerBytesMax;
   }
 
-  /** The message of the `count` frames that end at `at`, in its own bytes; what follows is of the next. */
+  /**
+   * Copies out the `count` frames that end at `at` as one message. Later bytes belong to the next message.
+   */
   take(count: number, at: number): Uint8Array {
-    // The frames of before were taken: their place is free for the header.
+    // Earlier frames were already copied out, so the header may overwrite their bytes.
     const { buffer } = this;
     let { start } = this;
     if (count < 16) {
@@ -71,7 +72,7 @@ export class MessageWriter {
     return this.external.length === 0 ? pooledCopy(buffer.subarray(start, at)) : this.joined(start, at);
   }
 
-  /** An array of values, which follow. */
+  /** Writes an array header. The values follow. */
   array(length: number): void {
     this.room(headerBytesMax);
     const { buffer } = this;
@@ -118,7 +119,7 @@ export class MessageWriter {
     }
   }
 
-  /** Its bytes must stay as they are until its message is taken. */
+  /** The caller must not modify `value` until its message is taken. */
   binary(value: Uint8Array): void {
     if (value.length > inlineBytesMax) {
       this.binaryOf(value, value.length, writeBytes);
@@ -131,8 +132,8 @@ export class MessageWriter {
   }
 
   /**
-   * A binary of `length` bytes that are nowhere else: `write` makes them in their message, when that is
-   * taken. `source` must stay as it is until then.
+   * Writes a binary of `length` bytes lazily: `write` encodes it into the message during `take`. The caller
+   * must not modify `source` until then.
    */
   binaryOf<Source>(source: Source, length: number, write: Write<Source>): void {
     this.beginBinary(length);
@@ -146,7 +147,7 @@ export class MessageWriter {
     this.end = writeByteString(this.buffer, this.end, value);
   }
 
-  /** A part of the buffer with the binaries that stand in it, or at its end. */
+  /** Copies a range of the buffer, inserting the external binaries inside it or at its end. */
   private joined(start: number, end: number): Uint8Array {
     const within = this.external.splice(0, this.external.findLastIndex(({ at }) => at <= end) + 1);
     const withinBytes = within.reduce((bytes, { length }) => bytes + length, 0);
@@ -164,7 +165,7 @@ export class MessageWriter {
     return message;
   }
 
-  /** A part of the buffer; returns its length. */
+  /** Copies a range of the buffer and returns its length. */
   private copy(message: Buffer, to: number, start: number, end: number): number {
     const { buffer } = this;
     const length = end - start;
@@ -173,7 +174,7 @@ export class MessageWriter {
     return length;
   }
 
-  /** The header of so many bytes. */
+  /** Writes the header of a binary of `length` bytes. */
   private beginBinary(length: number): void {
     this.room(headerBytesMax);
     const { buffer } = this;

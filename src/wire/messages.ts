@@ -1,6 +1,6 @@
-// Messages of frames that are mostly those of every request: directly to bytes and back where all of a
-// message's frames can, by positions otherwise. Both are the same message. Limits and errors are those of
-// positions: what is over a limit, or odd, always goes that way.
+// Encodes and decodes messages on the fast path if all their frames support it, and with the generic codec
+// otherwise. Both produce the same bytes. Oversized or unusual messages always use the generic codec, which
+// defines the limits and errors.
 
 import { decodeFrame, decodeFrames, packMessage, packMessages, unpackArray } from './codec.js';
 import type { FrameCodec, FrameEncoder, Kinded } from './frame.js';
@@ -11,11 +11,11 @@ import { MessageWriter } from './message-writer.js';
 const writer = new MessageWriter();
 const reader = new MessageReader();
 
-/** Values in a direct frame at most, those of its record included. */
+/** The most values in a fast-path frame, including its nested record. */
 const frameValuesMax = 16;
 const framesMax = Math.floor(wireLimits.elementsMax / frameValuesMax) - 1;
 
-/** One message of all frames. Throws `TOO_LARGE` over the limits of a message. */
+/** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodeMessage<T extends Kinded>(frames: readonly T[], codec: FrameEncoder<T>): Uint8Array {
   const messages = writeMessages(frames, codec, wireLimits.messageBytesMax);
   const [message] = messages ?? [];
@@ -23,8 +23,8 @@ export function encodeMessage<T extends Kinded>(frames: readonly T[], codec: Fra
 }
 
 /**
- * As many messages as the frames need to stay near `messageBytesTarget`. Throws `TOO_LARGE` for a single
- * frame.
+ * Splits the frames into messages of about `messageBytesTarget`. Throws `TOO_LARGE` if a single frame is too
+ * large.
  */
 export function encodeMessages<T extends Kinded>(frames: readonly T[], codec: FrameCodec<T>): Uint8Array[] {
   return (
@@ -37,14 +37,14 @@ export function decodeMessage<T extends Kinded>(bytes: Uint8Array, name: string,
   return readMessage(bytes, codec) ?? decodeFrames(bytes, name, codec.decode);
 }
 
-/** The frames of a message, to be decoded one by one: whoever is asked for much need not begin all of it. */
+/** A message that is decoded frame by frame, so that a receiver can spread out a large batch of requests. */
 export interface OpenMessage<T> {
   readonly length: number;
   /** Throws `PROTOCOL` for a malformed frame. */
   frameAt(at: number): T;
 }
 
-/** Throws `PROTOCOL` for what is no array. */
+/** Throws `PROTOCOL` if the message is not an array. */
 export function openMessage<T extends Kinded>(
   bytes: Uint8Array,
   name: string,
@@ -56,7 +56,7 @@ export function openMessage<T extends Kinded>(
   return { length: frames.length, frameAt: (at) => decodeFrame(frames, at, name, codec.decode) };
 }
 
-/** `undefined` when a frame cannot be written directly, or one alone is over what receivers accept. */
+/** Returns `undefined` if a frame has no fast path or exceeds the receiver's limit. */
 function writeMessages<T extends Kinded>(
   frames: readonly T[],
   codec: FrameEncoder<T>,
@@ -76,7 +76,7 @@ function writeMessages<T extends Kinded>(
   return messages.every((message) => message.length <= wireLimits.messageBytesMax) ? messages : undefined;
 }
 
-/** `undefined` when any of it is to be judged by the declarations. */
+/** Returns `undefined` if any part of the message needs the generic decoder. */
 function readMessage<T extends Kinded>(bytes: Uint8Array, codec: FrameCodec<T>): T[] | undefined {
   reader.begin(bytes);
   const count = reader.array();

@@ -1,12 +1,12 @@
-// What a node's id may be, decided here for cluster files, flags and the wire. An id becomes the name of a
-// folder, stands in flags, in lines of the log and in labels of metrics: so no separator of paths, no `.` or
-// `..`, nothing that is taken for a flag or hidden, no control character.
+// The syntax of node ids, shared by cluster files, flags and the wire. An id is used as a directory name and
+// appears in flags, log lines and metric labels. It therefore has no path separators or control characters,
+// and cannot start with `.` or `-`.
 
 import { fieldLimits } from './limits.js';
 
 const pattern = new RegExp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,${fieldLimits.nodeIdLengthMax - 1}}$`);
 
-/** The rule in words, to follow "must be". */
+/** The rule for error messages, worded to follow "must be". */
 export const nodeIdRule: string =
   `1 to ${fieldLimits.nodeIdLengthMax} letters, digits, ".", "_" or "-", ` +
   'the first one a letter or a digit';
@@ -18,7 +18,8 @@ export function isNodeId(text: string): boolean {
 const digitsLength = 8;
 
 /**
- * The id of a member whose name another one had before: the first digits of its folder stand behind the name.
+ * The id of a member that reuses an earlier member's name: the name followed by the first digits of its
+ * instance id.
  */
 export function idAfterOther(name: string, instanceId: string): string {
   const digits = `.${instanceId.slice(0, digitsLength)}`;

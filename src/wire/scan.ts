@@ -1,13 +1,13 @@
-// The gate for untrusted msgpack bytes: one linear pass that proves, before anything is unpacked, that the
-// decoder cannot overflow its stack, allocate by a lying length or build anything but arrays of plain values.
-// The bytes of binaries and strings are skipped, not read. Must never allocate in proportion to what the
-// input claims, and never accept what the decoder would turn into an object: maps, extensions and 0xC1.
-// Source: the msgpack specification; the decoder's weak spots are listed with the tests.
+// Validates untrusted msgpack in one linear pass before it is unpacked. It ensures that the decoder cannot
+// overflow its stack, allocate from a forged length, or build anything but arrays of plain values: maps,
+// extensions and 0xC1 are rejected. The contents of binaries and strings are skipped, and nothing is
+// allocated in proportion to claimed lengths. Source: the msgpack specification; the tests list the decoder's
+// weak spots.
 
 import { KvorumError } from '../base/errors.js';
 import { wireLimits } from './limits.js';
 
-/** Elements still to come in each array that is open, outermost first; used only while `scan` runs. */
+/** The remaining elements of each open array, outermost first. Scratch space for `scan`. */
 const openArrays = new Float64Array(wireLimits.depthMax + 1);
 
 /**
@@ -62,17 +62,14 @@ function shortArrayLength(token: number, offset: number): number {
   return token < 0xa0 ? token - 0x90 : -1;
 }
 
-/** For a token 0xC0 .. 0xDF: the length of an array, -1 for anything that is none. */
+/** For a token 0xC0 .. 0xDF: the length of an array, or -1 if it is not an array. */
 function longArrayLength(bytes: Uint8Array, token: number, offset: number, end: number): number {
   if (token === 0xdc) return uint16(bytes, offset + 1, end);
   if (token === 0xdd) return uint32(bytes, offset + 1, end);
   return -1;
 }
 
-/**
- * The bytes of the value that starts at `offset` with a token 0xC0 .. 0xDF other than an array's, token
- * included.
- */
+/** The encoded size, including the token, of the non-array value at `offset` with a token 0xC0 .. 0xDF. */
 function scalarBytes(bytes: Uint8Array, token: number, offset: number, end: number): number {
   switch (token) {
     case 0xc0:

@@ -1,6 +1,6 @@
-// What stands in frames, before they are packed and after they are unpacked.
+// The types of the values in frames, before packing and after unpacking.
 
-/** What may stand in a frame that is sent. `undefined` is sent as nil. */
+/** A value in an outgoing frame. `undefined` is sent as nil. */
 export type WireValue = undefined | null | boolean | number | string | Uint8Array | readonly WireValue[];
 
 /** A frame as positions, ready to be packed. */
@@ -9,7 +9,7 @@ export type WireFrame = readonly WireValue[];
 /** An unpacked array: a frame, a record or a command. Its values have the types that the sender chose. */
 export type WireArray = readonly unknown[];
 
-/** What a value is, in few words and without its content when that may be long. */
+/** Describes a value for an error message, omitting content that could be long. */
 export function describe(value: unknown): string {
   if (value === null || value === undefined) return 'nil';
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);

@@ -1,12 +1,12 @@
-// Which versions two sides of a connection speak, and whether they meet. A hello begins with the same three
-// positions in every version, and may end with positions that this one does not know; no other frame may.
+// Protocol version negotiation. In every version a hello starts with the same three fields. It is the only
+// frame that may end with fields unknown to the receiver.
 
 import { KvorumError } from '../base/errors.js';
 import { formatLevels } from '../kv/format-level.js';
 import { uintAt } from './checks.js';
 import type { WireArray } from './values.js';
 
-/** The versions of the protocol that a side speaks. Raised when a frame changes its meaning. */
+/** The protocol versions that a side supports. The version increases when a frame changes its meaning. */
 export interface ProtocolRange {
   readonly protocolMin: number;
   readonly protocolMax: number;
@@ -18,12 +18,12 @@ export interface Versions extends ProtocolRange {
   readonly formatLevelMax: number;
 }
 
-/** Of this software. */
+/** The versions that this software supports. */
 export const ownVersions: Versions = { protocolMin: 3, protocolMax: 3, formatLevelMax: formatLevels.max };
 
 /**
- * The version that two sides speak: the highest that both know. Throws `PROTOCOL`, naming both ranges and
- * whom to upgrade, when there is none. The names are for that message.
+ * The highest version that both sides support. If there is none, throws `PROTOCOL` with both ranges and the
+ * side to upgrade. The names are used in that message.
  */
 export function agreedProtocol(
   own: ProtocolRange,
@@ -55,7 +55,7 @@ export function isProtocolMismatch(error: KvorumError): boolean {
 }
 
 /**
- * A node refuses a client's version by closing the connection, and names its own versions only in the close
+ * A node rejects a client's version by closing the connection, and names its own versions only in the close
  * reason: `this node 3 .. 4`, or `this one 2` in protocol 2. That wording is therefore part of the protocol.
  */
 export function mismatchInCloseReason(reason: string): KvorumError | undefined {
@@ -75,8 +75,8 @@ function rangeOf({ protocolMin, protocolMax }: ProtocolRange): readonly [number,
 }
 
 /**
- * Reads a hello of `length` positions or more. Of a version that this side does not speak only the versions
- * mean anything: what is wrong with the rest is then that the two do not meet.
+ * Reads a hello of at least `length` positions. If the rest is malformed and the sender's protocol version is
+ * unsupported, it reports the version mismatch instead.
  */
 export function readHello<T>(frame: WireArray, length: number, read: (versions: Versions) => T): T {
   const versions = versionsAt(frame);
@@ -94,7 +94,7 @@ export function readHello<T>(frame: WireArray, length: number, read: (versions: 
 
 function versionsAt(frame: WireArray): Versions {
   const protocolMin = uintAt(frame, 1, 'protocolMin');
-  // Protocol 2 and earlier had one number, and the sender's name in the next place.
+  // Protocol 2 and earlier had one version number, followed by the sender's name.
   if (typeof frame[2] !== 'number') agreedProtocol(ownVersions, { protocolMin, protocolMax: protocolMin });
   return {
     protocolMin,

@@ -1,5 +1,5 @@
-// Messages from a node to its clients. Used by both sides: the node packs, the library unpacks. The library
-// trusts a node no further than a node trusts a client: every position is checked here too.
+// Encodes and decodes the messages from a node to a client. The client validates every field, just as the
+// node does for requests.
 
 import { frameCodec } from '../frame.js';
 import { decodeMessage, encodeMessage, encodeMessages } from '../messages.js';
@@ -7,14 +7,14 @@ import { serverFrames, type ServerFrame } from './answers.js';
 
 const codec = frameCodec<ServerFrame>(serverFrames);
 
-/** One message of all frames. Throws `TOO_LARGE` over the limits of a message. */
+/** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodeServerFrames(frames: readonly ServerFrame[]): Uint8Array {
   return encodeMessage(frames, codec);
 }
 
 /**
- * As many messages as the frames need to stay near `messageBytesTarget`. Throws `TOO_LARGE` for a single
- * frame.
+ * Splits the frames into messages of about `messageBytesTarget`. Throws `TOO_LARGE` if a single frame is too
+ * large.
  */
 export function encodeServerMessages(frames: readonly ServerFrame[]): Uint8Array[] {
   return encodeMessages(frames, codec);

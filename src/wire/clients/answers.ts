@@ -1,5 +1,5 @@
-// Frames from a node to its clients, each declared once: answers to requests, notices, frames of streams. An
-// answer begins with the requestId of what it answers.
+// Declares the frames that a node sends to clients: responses, notifications and stream frames. A response
+// starts with the `requestId` of its request.
 
 import type { Outcome } from '../../base/errors.js';
 import {
@@ -43,7 +43,7 @@ const leadership = {
   leaderId: optional(nodeId),
   term: count,
   /**
-   * The sender's newest cluster time: the creation time for session ids. Fresh only from the leader itself.
+   * The sender's latest cluster time, used as the creation time of session ids. Only the leader's is current.
    */
   clusterTimeMs: count,
 };
@@ -51,7 +51,7 @@ const leadership = {
 const serverHello = hello(
   1,
   {
-    /** Of the cluster's state, as applied on this node. */
+    /** The cluster's format level, as applied on this node. */
     formatLevel: count,
     clusterId: clusterIdOrEmpty,
     nodeId,
@@ -59,22 +59,25 @@ const serverHello = hello(
     ...leadership,
   },
   {
-    /** Of clusters whose backup this one was made of: whoever belongs to one of them begins anew. */
+    /** The clusters that this one was restored from. A client of one of them resets its state. */
     earlierIds: arrayOf(clusterId, fieldLimits.earlierClustersMax),
-    /** With `earlierIds`: as applied on this node. Tells the later of two restores of one origin. */
+    /** Sent with `earlierIds`, as applied on this node. It orders two restores of the same cluster. */
     compactedRevision: optional(count),
   },
 );
 export type ServerHello = FrameOf<typeof serverHello>;
 
-/** Who leads, as this node knows; pushed whenever it changes. `why`: nobody does, in words; else empty. */
+/**
+ * The leader known to this node, pushed on every change. `why` explains a missing leader and is otherwise
+ * empty.
+ */
 const leader = frame(2, 'leader', { ...leadership, why: message });
 export type LeaderNotice = FrameOf<typeof leader>;
 
 /** A request that failed. */
 const error = frame(3, 'error', {
   requestId,
-  /** It may be one that this version does not know. */
+  /** May be a code that this version does not know. */
   code: ascii(fieldLimits.codeLengthMax),
   message,
   outcome: word<Outcome>({ none: 0, unknown: 1, applied: 2 }),
@@ -86,8 +89,8 @@ const writeCode = word(writeCodes);
 const optionalRecord = optional(nested(keyRecord));
 
 /**
- * With the answer to a write that named its session by the id, where that has a slot and the client's hello
- * says that it knows of slots.
+ * Added to a write's response if the write named its session by id, the session has a slot, and the client's
+ * hello shows that it supports slots.
  */
 const slotOfSession = {
   sessionSlot: nested(
@@ -99,7 +102,7 @@ const slotOfSession = {
   ),
 };
 
-/** A write that reached a verdict: code OK or CONFLICT (others arrive as ErrorAnswer). */
+/** The response to a write with the code OK or CONFLICT. Other codes are sent as `ErrorAnswer`. */
 const written = directly(
   grown(
     frame(4, 'written', {
@@ -108,7 +111,7 @@ const written = directly(
       revision: count,
       /** Keys deleted. */
       count,
-      /** For a CONFLICT: the key as it was when the condition was judged. */
+      /** For a CONFLICT: the key's record when the condition was evaluated. */
       current: optionalRecord,
     }),
     slotOfSession,
@@ -157,7 +160,7 @@ const page = frame(6, 'page', {
   requestId,
   revision: count,
   records: listOf(keyRecord, wireLimits.pageRecordsMax),
-  /** There are further records in the range; ask on from the last key at this revision. */
+  /** The range has more records. Continue after the last key, at the same revision. */
   more: boolean,
 });
 export type RangeAnswer = FrameOf<typeof page>;
@@ -177,9 +180,9 @@ export type PongAnswer = FrameOf<typeof pong>;
 const streamData = directly(
   frame(10, 'streamData', {
     requestId,
-    /** From 1, one more with each frame of the stream. */
+    /** Starts at 1 and increases by one with each frame of the stream. */
     sequence: positive,
-    /** Never empty: it would cost no credit. */
+    /** Never empty, because an empty frame would bypass flow control. */
     payload: bytes(wireLimits.streamPayloadBytesMax, 1),
   }),
   (into, { requestId: streamId, sequence, payload }) => {
@@ -199,33 +202,35 @@ export type StreamData = FrameOf<typeof streamData>;
 /** The last frame of a stream, also of one that could not be opened. Needs no credit. */
 const streamEnd = frame(11, 'streamEnd', {
   requestId,
-  /** `OK`, or the code of an error; it may be one that this version does not know. */
+  /** `OK` or an error code, possibly one that this version does not know. */
   code: ascii(fieldLimits.codeLengthMax),
   message,
 });
 export type StreamEnd = FrameOf<typeof streamEnd>;
 
-/** The raise has taken effect on the node that answers. */
+/** The format upgrade has been applied on the responding node. */
 const formatRaised = frame(12, 'formatRaised', { requestId, formatLevel: count });
 export type FormatRaisedAnswer = FrameOf<typeof formatRaised>;
 
 const stepResult = {
-  /** Keys that it deleted. */
+  /** The number of keys deleted. */
   count,
   /** The range has further keys. */
   more: boolean,
   records: listOf(keyRecord, kvLimits.commandKeysMax),
 };
 
-/** A transaction that was done, or judged and read. */
+/** The response to a transaction, whether it writes or only reads. */
 const transacted = directly(
   grown(
     frame(13, 'transacted', {
       requestId,
       revision: count,
-      /** One byte for each transaction that was reached: 1 where all compares held, else 0. */
+      /**
+       * One byte for each transaction evaluated, including nested ones: 1 if all its compares held, else 0.
+       */
       path: byteString(kvLimits.transactionsMax, 1),
-      /** Of each step that was done and is no put, in order. */
+      /** The results of the executed steps other than puts, in order. */
       results: listOf(row('result', stepResult), kvLimits.transactionOperationsMax),
     }),
     slotOfSession,
@@ -247,7 +252,7 @@ const transacted = directly(
     if (from.array() !== 0) from.odd();
     return found;
   },
-  // Of one that only puts.
+  // The fast path covers only transactions without step results.
   ({ results, sessionSlot }) => results.length === 0 && sessionSlot === undefined,
 );
 export type TransactionAnswer = FrameOf<typeof transacted>;
@@ -255,21 +260,21 @@ export type TransactionAnswer = FrameOf<typeof transacted>;
 /** One page of changes, of one key or of many. */
 const changed = frame(14, 'changed', {
   requestId,
-  /** Through here all is told, when there is no more. */
+  /** If `more` is false, all changes through this revision have been returned. */
   revision: count,
   changes: listOf(changeRecord, wireLimits.pageRecordsMax),
   more: boolean,
 });
 export type ChangesAnswer = FrameOf<typeof changed>;
 
-/** The revision that a date leads to. */
+/** The revision that was current at the requested time. */
 const dated = frame(15, 'dated', { requestId, revision: count });
 export type RevisionAtAnswer = FrameOf<typeof dated>;
 
 const leaseFields = {
   leaseId: positive,
   ttlMs: count,
-  /** Of its time, when nobody keeps it: as far as the node that answers has applied. */
+  /** The remaining TTL unless the lease is renewed, as applied on the responding node. */
   remainingMs: count,
   /** How many keys it has. */
   keyCount: count,
@@ -298,9 +303,9 @@ const memberFactsFields = {
   address: ascii(fieldLimits.addressLengthMax),
   role: memberRole,
   isLeader: boolean,
-  /** How many entries it has yet to get. */
+  /** The member's replication lag in entries. */
   entriesBehind: count,
-  /** What it waits for, or what is wrong with it; empty when all is well. */
+  /** A warning about the member, or what it is waiting for; empty if it is healthy. */
   trouble: message,
 };
 export type MemberFacts = ValuesOf<typeof memberFactsFields>;
@@ -311,15 +316,15 @@ const members = frame(18, 'members', {
 });
 export type MembersAnswer = FrameOf<typeof members>;
 
-/** The change is decided, and applied on the node that answers. */
+/** The membership change is committed, and applied on the responding node. */
 const memberChanged = frame(19, 'memberChanged', { requestId });
 export type MemberChangedAnswer = FrameOf<typeof memberChanged>;
 
-/** The node is a member. */
+/** The joining node has been added as a member. */
 const joined = frame(20, 'joined', {
   requestId,
   publicKey: bytes(32, 32),
-  /** Under a key that only the node and the leader can make. */
+  /** Encrypted with a key that only the joining node and the leader can derive. */
   sealed: bytes(4 * entryLimits.formationBytesMax, 28),
 });
 export type JoinAnswer = FrameOf<typeof joined>;

@@ -1,4 +1,4 @@
-// How fresh an answer to a read must be, and its position in the frames of reads.
+// Read consistency levels and their wire encoding.
 
 import { refuse, uintAt } from '../checks.js';
 import type { Field } from '../fields.js';
@@ -19,7 +19,7 @@ const numbers: Readonly<Record<Consistency['kind'], number>> = {
 };
 
 const linearizable: Consistency = { kind: 'linearizable' };
-/** By number; `bounded` says more than its number. */
+/** Indexed by wire number. `bounded` is missing because it has a parameter. */
 const levels: readonly (Consistency | undefined)[] = [
   linearizable,
   { kind: 'leaderLease' },
@@ -27,7 +27,10 @@ const levels: readonly (Consistency | undefined)[] = [
   { kind: 'serializable' },
 ];
 
-/** A number; for `bounded` an array of it and the whole milliseconds, downwards: never staler than asked. */
+/**
+ * Encoded as a number, or for `bounded` as an array of the number and the staleness. The staleness is rounded
+ * down, so a read is never staler than requested.
+ */
 export const consistency: Field<Consistency> = {
   write: (level) => {
     if (level.kind !== 'bounded') return numbers[level.kind];
@@ -50,7 +53,7 @@ export function writeConsistency(into: MessageWriter, level: Consistency): void 
   if (level.kind === 'bounded') into.uint(Math.floor(level.maxStalenessMs));
 }
 
-/** `bounded` is rare, and left to the declaration. */
+/** `bounded` is rare and falls back to the generic decoder. */
 export function readConsistency(from: MessageReader): Consistency {
   const level = levels[from.uint()];
   if (level === undefined) from.odd();

@@ -1,4 +1,4 @@
-// One version of a key in an answer. By hand because every read that finds something carries it.
+// The wire encoding of a key's record. It is hand-written because every successful read carries one.
 
 import { fromByteString } from '../../base/bytes.js';
 import type { ChangeRecord, KeyRecord } from '../../kv/commands.js';
@@ -33,7 +33,7 @@ export const keyRecord: Row<KeyRecord> = {
   }),
 };
 
-/** A change in an answer: of rare requests, so by its declaration. */
+/** A change in a history response. These are rare, so the generic codec is used. */
 export const changeRecord: Row<ChangeRecord> = row('change', {
   key,
   value,
@@ -45,7 +45,7 @@ export const changeRecord: Row<ChangeRecord> = row('change', {
   sub: count,
 });
 
-/** As an optional nested record. */
+/** Writes the same bytes as `optional(nested(keyRecord))`. */
 export function writeRecord(into: MessageWriter, record: KeyRecord | undefined): void {
   if (record === undefined) {
     into.nil();

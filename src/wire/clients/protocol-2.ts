@@ -1,6 +1,6 @@
-// Refuses clients of protocol 2 (release a046669) in a way that reaches their callers. Those clients retry any
-// failed handshake until the call times out, but report an error response at once. So the node completes the
-// handshake and responds to every request with an error. No request is executed.
+// Rejects clients of protocol 2 (release a046669) in a way that reaches their callers. Those clients retry
+// any failed handshake until the call times out, but report an error response at once. So the node completes
+// the handshake and responds to every request with an error. No request is executed.
 
 import { KvorumError } from '../../base/errors.js';
 import { packMessages, unpackArray } from '../codec.js';
@@ -30,7 +30,7 @@ export function isProtocol2Hello(message: Uint8Array): boolean {
   if (message.length > helloBytesMax) return false;
   try {
     const [first] = unpackArray(message);
-    // Later protocols have a second version number in the place of the cluster id.
+    // Later protocols have a second version number instead of the cluster id.
     return (
       Array.isArray(first) &&
       first.length === 3 &&

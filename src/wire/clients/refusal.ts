@@ -1,5 +1,5 @@
-// What a node says to a connection that it does not take. There are no frames yet, so it is HTTP: status 403,
-// the reason for people in the body, and in a header the code of the error, where one is meant for programs.
+// The HTTP response with which a node rejects a connection before any frame is exchanged: status 403, a
+// readable reason in the body, and optionally an error code in a header.
 
 /** Its value is one of `errorCodes`. */
 export const codeHeader = 'kvorum-code';

@@ -1,4 +1,4 @@
-// Messages from clients to a node. Used by both sides: the library packs, the node unpacks.
+// Encodes and decodes the messages from a client to a node.
 
 import { clientCommand } from '../../kv/commands.js';
 import {
@@ -13,10 +13,10 @@ import { clientFrames, type ClientFrame, type WriteRequest } from './requests.js
 
 const codec = frameCodec<ClientFrame>(clientFrames);
 
-/** A write whose command has no bytes yet. */
+/** A write whose command is not encoded yet. */
 export interface OutgoingWrite extends Omit<WriteRequest, 'command'>, CommandParts {}
 
-/** A frame as the library hands it over. */
+/** A frame as the client library submits it. */
 export type OutgoingFrame = Exclude<ClientFrame, WriteRequest> | OutgoingWrite;
 
 const outgoing: FrameEncoder<OutgoingFrame> = {
@@ -42,14 +42,14 @@ function withBytes({ requestId, timeoutMs, session, operation, guard }: Outgoing
 }
 
 /**
- * The same message as `encodeClientFrames` makes. Among writes and gets, a command is written straight into
- * it; beside a frame that has only positions it goes through the packer.
+ * Produces the same bytes as `encodeClientFrames`. If all frames have a fast path, commands are encoded
+ * directly into the message; otherwise everything goes through msgpackr.
  */
 export function encodeOutgoingFrames(frames: readonly OutgoingFrame[]): Uint8Array {
   return encodeMessage(frames, outgoing);
 }
 
-/** One message of all frames. Throws `TOO_LARGE` over the limits of a message. */
+/** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodeClientFrames(frames: readonly ClientFrame[]): Uint8Array {
   return encodeMessage(frames, codec);
 }
@@ -59,7 +59,7 @@ export function decodeClientFrames(bytes: Uint8Array): ClientFrame[] {
   return decodeMessage(bytes, 'client', codec);
 }
 
-/** The frames of a message, to be decoded one by one. Throws `PROTOCOL` for what is no array. */
+/** Opens a message for decoding frame by frame. Throws `PROTOCOL` if it is not an array. */
 export function openClientMessage(bytes: Uint8Array): OpenMessage<ClientFrame> {
   return openMessage(bytes, 'client', codec);
 }

@@ -1,5 +1,5 @@
-// Frames from clients to a node, each declared once. Every request begins with its requestId. What a frame is
-// answered with stands in `answers`.
+// Declares the frames that a client sends to a node. Every request starts with its `requestId`. The responses
+// are declared in `answers.ts`.
 
 import { kvLimits } from '../../kv/commands.js';
 import {
@@ -21,26 +21,26 @@ import { directly, frame, hello, type FrameOf, type FrameTable } from '../frame.
 import { commandBytesMax, fieldLimits, subMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { consistency, readConsistency, writeConsistency } from './consistency.js';
 
-/** The client's number of the request, ascending on its connection. */
+/** Chosen by the client, and ascending within a connection. */
 const requestId = count;
 
 const timed = {
   requestId,
-  /** What is left of the caller's deadline when the frame is sent; the server gives up after it. */
+  /** The time left until the caller's deadline when the frame is sent. The server gives up after it. */
   timeoutMs: uint(timeoutMsMax, 1),
 };
 
 const read = {
   ...timed,
   consistency,
-  /** Read as of this revision; 0: now. */
+  /** The revision to read at; 0 for the latest. */
   revision: count,
-  /** Do not answer before the node has applied this revision. 0: no bound. */
+  /** The node responds only after it has applied this revision. 0 means no bound. */
   minRevision: count,
 };
 
 const clientHello = hello(1, {
-  /** The cluster the client belongs to since its first connection; `undefined` on that one. */
+  /** The cluster id learned on the client's first connection; `undefined` on that connection. */
   clusterId: optional(clusterId),
 });
 export type ClientHello = FrameOf<typeof clientHello>;
@@ -48,7 +48,7 @@ export type ClientHello = FrameOf<typeof clientHello>;
 const write = directly(
   frame(2, 'write', {
     ...timed,
-    /** The bytes of a `ClientCommand`, which go into the log as they are. */
+    /** An encoded `ClientCommand`, appended to the log verbatim. */
     command: bytes(commandBytesMax),
   }),
   (into, { requestId, timeoutMs, command }) => {
@@ -96,10 +96,10 @@ const bounds = {
 const range = frame(4, 'range', {
   ...read,
   ...bounds,
-  /** Records wanted in all; the server sends one page and says whether there is more. */
+  /** The total number of records wanted. The server sends one page and indicates whether there are more. */
   limit: positive,
   reverse: boolean,
-  /** Leave the values out (empty). */
+  /** Return empty values. */
   keysOnly: boolean,
 });
 export type RangeRequest = FrameOf<typeof range>;
@@ -107,11 +107,14 @@ export type RangeRequest = FrameOf<typeof range>;
 const countRequest = frame(5, 'count', { ...read, ...bounds });
 export type CountRequest = FrameOf<typeof countRequest>;
 
-/** The node's own view, answered at once and without a quorum. */
+/** Requests the node's local status, which needs no quorum. */
 const status = frame(6, 'status', timed);
 export type StatusRequest = FrameOf<typeof status>;
 
-/** The client does not wait any more; the node may drop the request if it has not begun. Not answered. */
+/**
+ * The client has stopped waiting, so the node may drop the request if it has not started. There is no
+ * response.
+ */
 const cancel = frame(7, 'cancel', { requestId });
 export type CancelRequest = FrameOf<typeof cancel>;
 
@@ -121,36 +124,36 @@ export type PingRequest = FrameOf<typeof ping>;
 
 // ---- streams
 //
-// A stream carries frames from a node to a client for as long as both want, in order. The client opens it
-// with a credit in bytes and gives more as it has read. The node may send one frame while the credit is above
-// 0, however large; the length of its payload is taken from the credit, which may go below 0 thereby. A
-// client that reads slowly so runs out of credit and is waited for; it is not cut off. The number of a stream
-// is one of the ascending numbers of requests.
+// A stream carries ordered frames from a node to a client until either side ends it. Flow control uses
+// credit: the client grants bytes when it opens the stream, and more as it reads. While the credit is
+// positive, the node may send a frame of any size and subtracts its payload, so the credit can go negative. A
+// slow reader therefore gets backpressure and is not disconnected. Streams take their ids from the same
+// sequence as requests.
 
 const credit = uint(wireLimits.streamCreditBytesMax, 1);
 
 const openStream = frame(9, 'openStream', {
   requestId,
-  /** What the stream is of; `argument`: about what in particular. */
+  /** The type of stream. `argument` holds its parameters. */
   topic: ascii(fieldLimits.topicLengthMax),
   argument: bytes(wireLimits.streamArgumentBytesMax),
   creditBytes: credit,
 });
 export type OpenStream = FrameOf<typeof openStream>;
 
-/** The client can take so many bytes more. */
+/** Grants the stream more credit. */
 const streamCredit = frame(10, 'streamCredit', { requestId, bytes: credit });
 export type StreamCredit = FrameOf<typeof streamCredit>;
 
-/** The client wants no more of it. Not answered: the stream is over, and what is under way has no reader. */
+/** Closes a stream. There is no response, and frames in flight are discarded. */
 const closeStream = frame(11, 'closeStream', { requestId });
 export type CloseStream = FrameOf<typeof closeStream>;
 
-/** To the leader: bring the cluster to this format level. There is no way down. */
+/** Asks the leader to upgrade the cluster to this format level. There is no downgrade. */
 const raiseFormat = frame(12, 'raiseFormat', { ...timed, level: uint(fieldLimits.formatLevelMax, 1) });
 export type RaiseFormatRequest = FrameOf<typeof raiseFormat>;
 
-/** A transaction that writes nothing, whichever way it takes: read at one revision, and not logged. */
+/** A transaction with no writes in any branch. It is evaluated at one revision and is not logged. */
 const readTransaction = frame(13, 'readTransaction', {
   ...read,
   /** The bytes of a `TransactionOperation`. */
@@ -158,30 +161,30 @@ const readTransaction = frame(13, 'readTransaction', {
 });
 export type ReadTransactionRequest = FrameOf<typeof readTransaction>;
 
-/** What became of one key through `revision`, the newest change first. */
+/** The changes to one key through `revision`, newest first. */
 const keyHistory = frame(14, 'history', { ...read, key, limit: positive });
 export type KeyHistoryRequest = FrameOf<typeof keyHistory>;
 
-/** What happened to the keys of a range through `revision`, in order. */
+/** The changes to a key range through `revision`, oldest first. */
 const changes = frame(15, 'changes', {
   ...read,
   ...bounds,
-  /** Behind this place: the revision, and the place among what it wrote. */
+  /** Start after this history position: a revision, and a position among its writes. */
   afterRevision: count,
   afterSub: uint(subMax),
   limit: positive,
 });
 export type ChangesRequest = FrameOf<typeof changes>;
 
-/** The newest revision of a date. */
+/** The latest revision at a wall-clock time. */
 const revisionAt = frame(16, 'revisionAt', { ...read, wallTimeMs: count });
 export type RevisionAtRequest = FrameOf<typeof revisionAt>;
 
-/** Leases behind an id, ascending. */
+/** The leases with ids above `after`, ascending. */
 const leases = frame(17, 'leases', { ...read, after: count, limit: positive });
 export type LeasesRequest = FrameOf<typeof leases>;
 
-/** The keys of one lease behind a key, in byte order. */
+/** The keys of one lease after the key `after`, in byte order. */
 const leaseKeys = frame(18, 'leaseKeys', {
   ...read,
   leaseId: positive,
@@ -190,30 +193,30 @@ const leaseKeys = frame(18, 'leaseKeys', {
 });
 export type LeaseKeysRequest = FrameOf<typeof leaseKeys>;
 
-/** To the leader: who the members are, and how each one does. */
+/** Asks the leader for the members and their health. */
 const members = frame(19, 'members', timed);
 export type MembersRequest = FrameOf<typeof members>;
 
-/** To the leader: another place for one member. Answered when it is so, also if it was before. */
+/** Asks the leader to change one member. It responds once the change is in effect, even if it already was. */
 const changeMember = frame(20, 'changeMember', {
   ...timed,
   change: word({ promote: 0, replace: 1, remove: 2, move: 3, transfer: 4 }),
   nodeId,
-  /** Of `replace`: who takes its place. */
+  /** For `replace`: the replacement. */
   by: optional(nodeId),
-  /** Of `move`: host:port. */
+  /** For `move`: the new host:port. */
   address: optional(ascii(fieldLimits.addressLengthMax)),
 });
 export type ChangeMemberRequest = FrameOf<typeof changeMember>;
 
-/** To the leader: a node that is part of no cluster wants to be a member (server/members/introduction.ts). */
+/** Asks the leader to add a node that has no cluster yet (server/members/introduction.ts). */
 const join = frame(21, 'join', {
   ...timed,
   name: nodeId,
-  /** Of its data folder. */
+  /** Identifies the node's data directory. */
   instanceId: hex(32),
   address: ascii(fieldLimits.addressLengthMax),
-  /** It will never vote. */
+  /** The node joins as a permanent learner. */
   isLearner: boolean,
   replaces: optional(nodeId),
   formatLevelMax: uint(fieldLimits.formatLevelMax, 1),

@@ -8,7 +8,7 @@ import { frame, type FrameOf } from '../frame.js';
 
 export const scrubTopic = 'scrub';
 
-/** Characters of `problem`, at most. */
+/** The maximum length of `problem` in characters. */
 const problemLengthMax = 1_000;
 
 const scrubReport = frame(1, 'scrub', {
@@ -24,7 +24,7 @@ export function encodeScrubReport(report: ScrubReport): Uint8Array {
   return packValue(scrubReport.encode({ kind: 'scrub', ...report }));
 }
 
-/** Throws `PROTOCOL`, saying what is wrong. */
+/** Throws `PROTOCOL` if the report is malformed. */
 export function decodeScrubReport(bytes: Uint8Array): ScrubReport {
   const { state, verifiedBytes, problem } = scrubReport.decode(unpackArray(bytes));
   return { state, verifiedBytes, problem };

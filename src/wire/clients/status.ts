@@ -1,4 +1,4 @@
-// One node's state, for `kvorum status`: what the status answer holds.
+// The fields of the status response, which `kvorum status` shows for each node.
 
 import { hexAt, listAt, uintAt } from '../checks.js';
 import { memberRole } from '../commands/members.js';
@@ -11,7 +11,7 @@ const { hashDigits, stateHashesMax } = fieldLimits;
 
 type StateHash = readonly [index: number, hash: string];
 
-/** The newest pairs, in one array. */
+/** The latest pairs of index and hash, flattened into one array. */
 const stateHashes: Field<readonly StateHash[]> = {
   write: (pairs) => pairs.slice(-stateHashesMax).flat(),
   read: (frame, position, name) => {
@@ -25,46 +25,47 @@ const stateHashes: Field<readonly StateHash[]> = {
 };
 
 const statusFields = {
-  /** Empty while there is no cluster. */
+  /** Empty until the cluster is bootstrapped. */
   clusterId: clusterIdOrEmpty,
   nodeId,
   role: word({ leader: 0, follower: 1, candidate: 2, precandidate: 3, recovering: 4, forming: 5 }),
-  /** Whom it follows, itself when it leads; `undefined` while it knows of nobody. */
+  /** The current leader, which may be this node; `undefined` if unknown. */
   leaderId: optional(nodeId),
   term: count,
-  /** Up to here entries are known to be committed … */
+  /** The highest index known to be committed. */
   commitIndex: count,
-  /** … and up to here they are applied. */
+  /** The highest index applied to the state machine. */
   appliedIndex: count,
-  /** Newest revision of its state. */
+  /** The latest applied revision. */
   revision: count,
   /** Hash of the replicated state after `stateHashIndex`. */
   stateHash: hex(hashDigits),
   stateHashIndex: count,
-  /** The newest 64 or fewer pairs before that, oldest first, to compare nodes at a common index. */
+  /** Up to 64 earlier pairs of index and hash, oldest first, to compare nodes at a common index. */
   stateHashes,
-  /** Of its software. */
+  /** The node's kvorum version. */
   version: ascii(fieldLimits.versionLengthMax),
-  /** Of its process. */
+  /** The node's process id. */
   pid: count,
-  /** Of the store on disk. */
+  /** The size of the store on disk. */
   dbBytes: count,
-  /** Of the log on disk. */
+  /** The size of the WAL on disk. */
   logBytes: count,
   /**
-   * `forming`: no cluster yet. `recovering`: its disk was damaged; it waits to hear from the others.
-   * `catchingUp`: takes entries, does not vote yet. `running`: takes part in everything.
+   * `forming`: the cluster is not bootstrapped yet. `recovering`: the node's data was corrupt, and it is
+   * waiting for the other members. `catchingUp`: it receives entries but does not vote yet. `running`: normal
+   * operation.
    */
   state: word({ forming: 0, recovering: 1, catchingUp: 2, running: 3 }),
-  /** Of the state; 0 while the node is not part of a formed cluster. */
+  /** The cluster's format level; 0 until the node belongs to a bootstrapped cluster. */
   formatLevel: count,
-  /** The highest that the node's software knows. */
+  /** The highest format level that the node supports. */
   formatLevelMax: count,
-  /** The newest protocol that the node's software speaks. */
+  /** The highest protocol version that the node supports. */
   protocolMax: count,
-  /** Members that do not hold the same after the same entry, in words; `undefined` while none is known of. */
+  /** Describes members whose states differ at the same index; `undefined` if no divergence is known. */
   difference: optional(message),
-  /** What is not well with the node, in words; empty when all is. */
+  /** Warnings about the node; empty if it is healthy. */
   trouble: message,
 };
 
@@ -76,19 +77,22 @@ export const nodeStatus = row('', statusFields);
 export const healthLevel = 7;
 
 const healthFields = {
-  /** Of the configuration in effect. `isAvailable`: it could acknowledge a write and vote now. */
+  /**
+   * The members of the current configuration. `isAvailable`: the member could acknowledge a write and vote
+   * now.
+   */
   members: listOf(row('member', { nodeId, role: memberRole, isAvailable: boolean }), fieldLimits.membersMax),
   /** Nodes in the cluster file of a restore that have not joined; known to the node that restored. */
   notJoined: arrayOf(nodeId, fieldLimits.membersMax),
-  /** It knows a leader, and a majority of the voters is available. */
+  /** The node knows a leader, and a majority of the voters is available. */
   hasQuorum: boolean,
-  /** Further voters that may fail without the loss of the quorum. */
+  /** How many more voters can fail before the quorum is lost. */
   failuresTolerated: count,
   /** `undefined` until the disk has reported it. */
   diskFreeBytes: optional(count),
-  /** Why the node, as the leader, refuses writes that add data; `undefined` when it has space. */
+  /** Why the node, as the leader, rejects writes that add data; `undefined` when it has space. */
   spaceShortage: optional(message),
-  /** Writes refused with `NO_SPACE` and with `OVERLOADED` since the node started or installed a snapshot. */
+  /** Writes rejected with `NO_SPACE` and with `OVERLOADED` since the node started or installed a snapshot. */
   refusedNoSpace: count,
   refusedOverloaded: count,
 };

@@ -1,6 +1,7 @@
-// What a watch says on its stream: the argument that opens it, and the frames in its payloads, each declared
-// once. A watch is told every change of its keys behind a place in history, in the order in which they
-// happened; or that history is gone, and then what there is instead. The stream below gives order and credit.
+// Declares the watch protocol: the request that opens a watch stream, and the frames in its payloads. A
+// watcher receives every change to its keys after a history position, in order. If that history was
+// compacted, it receives the current state instead (resync). The underlying stream provides ordering and flow
+// control.
 
 import type { KeyRecord, KeySpan } from '../../kv/commands.js';
 import { kvLimits } from '../../kv/commands.js';
@@ -27,7 +28,6 @@ import { decodeMessage, encodeMessage } from '../messages.js';
 import { subMax, wireLimits } from '../limits.js';
 import { keyRecord, readRecord, writeRecord } from './key-record.js';
 
-/** The topic of such streams. */
 export const watchTopic = 'watch';
 
 const span = row('range', { start: rangeBound, end: optional(rangeBound) });
@@ -35,34 +35,34 @@ const span = row('range', { start: rangeBound, end: optional(rangeBound) });
 const watchRequest = frame(1, 'watch', {
   ranges: listOf<KeySpan>(span, wireLimits.watchRangesMax),
   /**
-   * Where it begins: behind all that was written before it is asked for; behind the place that is named; or,
-   * as `now`, with what is current then before all that follows.
+   * Where the watch starts. `now`: after all writes that precede the request. `place`: after the position
+   * given by `revision` and `sub`. `current`: like `now`, but the current state is sent first.
    */
   from: word({ now: 0, place: 1, current: 2 }),
   revision: count,
   sub: uint(subMax),
-  /** Changes that are told. */
+  /** Which changes to deliver. */
   only: word({ all: 0, puts: 1, deletes: 2 }),
-  /** Leave the values out (empty). */
+  /** Send empty values. */
   keysOnly: boolean,
-  /** Tell with each change what was before it. */
+  /** Include the key's previous record with each change. */
   previous: boolean,
-  /** Where history is gone: tell what there is, else end with `COMPACTED`. */
+  /** If the history was compacted, send the current state rather than end with `COMPACTED`. */
   resync: boolean,
 });
 export type WatchRequest = Omit<FrameOf<typeof watchRequest>, 'kind'>;
 
-/** At most `wireLimits.streamArgumentBytesMax` is what a stream takes. */
+/** A stream accepts an argument of at most `wireLimits.streamArgumentBytesMax`. */
 export function encodeWatchRequest(request: WatchRequest): Uint8Array {
   return packValue(watchRequest.encode({ kind: 'watch', ...request }));
 }
 
-/** Throws `PROTOCOL`, saying what is wrong. */
+/** Throws `PROTOCOL` if the request is malformed. */
 export function decodeWatchRequest(bytes: Uint8Array): WatchRequest {
   return watchRequest.decode(unpackArray(bytes));
 }
 
-/** All changes behind this revision follow. */
+/** The watch has started, and all changes after this revision follow. */
 const begun = frame(1, 'begun', { revision: count });
 
 const watchedChange = {
@@ -73,15 +73,15 @@ const watchedChange = {
   /** 0: the key was deleted. */
   version: count,
   leaseId: count,
-  /** Place among what the same revision wrote, from 0. */
+  /** The position among the revision's writes, from 0. */
   sub: uint(subMax),
-  /** What the key was before, if that was asked for and it existed. */
+  /** The key's previous record, if it was requested and the key existed. */
   previous: optional(nested<KeyRecord>(keyRecord)),
 };
 export type WatchedChange = ValuesOf<typeof watchedChange>;
 const changeRow = row('change', watchedChange);
 
-/** What one revision did to the keys of the watch. */
+/** The changes that one revision made to the watched keys. */
 const changes = directly(
   frame(2, 'changes', {
     revision: positive,
@@ -132,31 +132,31 @@ function readChanges(from: MessageReader): WatchedChange[] {
 }
 
 /**
- * Everything through `revision` was told, also where it changed none of the keys. Comes from time to time, so
- * that silence means that something is wrong.
+ * A progress notification: all changes through `revision` have been delivered, even if it touched no watched
+ * key. It is sent periodically, so silence indicates a failure.
  */
 const mark = frame(3, 'mark', {
   revision: count,
   /**
-   * `live`: and that is all that this node has; `catchingUp`: more follows; `stalled`: the node cannot tell
-   * what is newest.
+   * `live`: the watch is up to date with this node. `catchingUp`: more changes follow. `stalled`: the node
+   * cannot determine the latest revision.
    */
   state: word({ live: 0, catchingUp: 1, stalled: 2 }),
 });
 
 /**
- * What is told no longer follows from what was told before: the entries of the ranges at `revision` come
- * next, in order, and all that follows builds on them. What came of such a set before does not count.
+ * Starts a resync. The records of the watched ranges at `revision` follow in order, and later changes build
+ * on them rather than on earlier events. Records from an unfinished earlier resync must be discarded.
  */
 const resync = frame(4, 'resync', {
   revision: count,
-  /** `current`: it was asked for; `compacted`: changes that the watch has not had are gone. */
+  /** `current`: the watcher requested it. `compacted`: undelivered changes were compacted. */
   reason: word({ current: 0, compacted: 1 }),
 });
 
 const entries = frame(5, 'entries', {
   records: listOf<KeyRecord>(keyRecord, wireLimits.pageRecordsMax),
-  /** False: the set is whole, and counts. */
+  /** False on the last page, which completes the resync. */
   more: boolean,
 });
 
@@ -177,7 +177,7 @@ export const watchFrames = {
 
 const codec = frameCodec<WatchFrame>(watchFrames);
 
-/** One payload of all frames. Throws `TOO_LARGE` over the limits of a message. */
+/** Encodes all frames as one payload. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodeWatchFrames(frames: readonly WatchFrame[]): Uint8Array {
   return encodeMessage(frames, codec);
 }

@@ -1,6 +1,6 @@
-// The bytes of commands. A client's bytes are checked once where they enter the cluster and go into the log
-// verbatim; every node reads the same bytes as the same command, for ever (layout.ts). Limits are those of
-// the store, the same on every node.
+// Encodes, validates and decodes commands. A client's bytes are validated on entry to the cluster and
+// appended to the log verbatim. Every node, in every future version, must decode them to the same command
+// (layout.ts). The limits are the store's, which are the same on every node.
 
 import { asBuffer, pooledBytes, signedWordAt, writeByteString, writeWord } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -40,7 +40,7 @@ import { operationCodecs } from './operations.js';
 
 interface LeaderCommandCodec<C extends LeaderCommand> {
   readonly number: number;
-  /** Bytes of its fields, which follow the number. */
+  /** The size of the fields that follow the command number. */
   readonly size: number;
   write(into: Buffer, command: C): void;
   /** Throws `PROTOCOL`. */
@@ -48,18 +48,20 @@ interface LeaderCommandCodec<C extends LeaderCommand> {
   read(bytes: Buffer, at: number): C;
 }
 
-/** The first byte of a client's command that names its session by the id, and has no guard. */
+/** The first byte of an unguarded client command that names its session by id. */
 const clientNumber = 1;
-// Where the fields of a client's command are.
+// Field offsets in a client command.
 const sessionIdAt = 1;
 const createdAt = 17;
 const sequenceAt = 25;
 const acknowledgedAt = 33;
 const operationAt = 41;
-/** Of a command under a guard: before its operation, the guard without its key. */
+/**
+ * The first byte of a guarded command. The guard precedes the operation and takes `guardBytes` plus its key.
+ */
 const guardedNumber = 5;
 const guardBytes = uintBytes + 2;
-/** Of commands that name their session by its slot, which stands in the place of id and time. */
+/** The first byte of a command that names its session by slot. The slot replaces the id and creation time. */
 const slotNumber = 7;
 const guardedSlotNumber = 8;
 const slotAt = 1;
@@ -67,7 +69,7 @@ const epochPositionAt = 5;
 const epochIndexAt = 9;
 const firstIdWordAt = 17;
 const secondIdWordAt = 21;
-/** Of the number and the flags of an operation, which come before its fields. */
+/** An operation's number and flags, which precede its fields. */
 const operationHeaderBytes = 2;
 
 const leaderCodecs: {
@@ -109,7 +111,7 @@ const readSessionId = repeatedTextReader();
 const operationKinds = byNumber(operationCodecs);
 const leaderKinds = byNumber(leaderCodecs);
 
-/** The command's bytes. Does not check limits: what is over them is refused by every reader. */
+/** Encodes a command without checking limits. Every decoder rejects one that exceeds them. */
 export function encodeCommand(command: Command): Uint8Array {
   if (command.kind !== 'client') {
     const codec = leaderCodecs[command.kind] as LeaderCommandCodec<LeaderCommand>;
@@ -123,7 +125,7 @@ export function encodeCommand(command: Command): Uint8Array {
   return bytes;
 }
 
-/** What the bytes of a client's command are made of. */
+/** The inputs for encoding a client command. */
 export interface CommandParts extends Pick<ClientCommand, 'session' | 'operation'> {
   readonly guard?: Guard | undefined;
 }
@@ -133,7 +135,7 @@ export function clientCommandBytes({ operation, guard }: Omit<CommandParts, 'ses
   return operationOffset(guard) + operationHeaderBytes + codecOf(operation.kind).size(operation);
 }
 
-/** As `encodeCommand`, into room that is known to be there. */
+/** Like `encodeCommand`, into a buffer that the caller has sized. */
 export function writeClientCommand(bytes: Buffer, at: number, command: CommandParts): void {
   const { session, operation, guard } = command;
   const codec = codecOf(operation.kind);
@@ -150,16 +152,19 @@ function operationOffset(guard: Guard | undefined): number {
 }
 
 /**
- * The command that `bytes` are; values are views into `bytes`. Throws `TOO_LARGE` for a key or value over its
- * limit, naming both sizes; `INVALID_ARGUMENT` for an empty key or an unknown condition; `PROTOCOL` for
- * anything malformed. Of what a client sent, only a command of the kind `client` may be used.
+ * Decodes a command. Values are views into `bytes`. Throws `TOO_LARGE`, with both sizes, for an oversized key
+ * or value; `INVALID_ARGUMENT` for an empty key or an unknown condition; and `PROTOCOL` for anything
+ * malformed. For bytes from a client, only a command of kind `client` may be used.
  */
 export function decodeCommand(bytes: Uint8Array): Command {
   if (bytes.length > commandBytesMax) throw tooLarge('command', bytes.length, commandBytesMax);
   return readCommand(asBuffer(bytes), 0, bytes.length);
 }
 
-/** As `decodeCommand`, for one from `at` to `end` that is not over its limit, sent by `principal`. */
+/**
+ * Like `decodeCommand`, for the bytes from `at` to `end`, sent by `principal`. The caller has checked the
+ * command's size.
+ */
 export function readCommand(bytes: Buffer, at: number, end: number, principal?: PrincipalName): Command {
   const kind = checkCommand(bytes, at, end);
   const isGuarded = hasGuard(bytes, at);
@@ -178,9 +183,7 @@ export function readCommand(bytes: Buffer, at: number, end: number, principal?: 
   return clientCommand(session, operation, guard, principal);
 }
 
-/**
- * As `decodeCommand`, for bytes from a client: commands that only a leader makes are refused with `PROTOCOL`.
- */
+/** Like `decodeCommand`, for bytes from a client. Rejects leader-only commands with `PROTOCOL`. */
 export function decodeClientCommand(bytes: Uint8Array): ClientCommand {
   const command = decodeCommand(bytes);
   if (command.kind === 'client') return command;
@@ -188,8 +191,8 @@ export function decodeClientCommand(bytes: Uint8Array): ClientCommand {
 }
 
 /**
- * Looks over the command in `bytes` from `at` to `end` where it is, and makes nothing of it but `found`;
- * returns its kind. Throws as `decodeCommand`: whatever passes here can be read.
+ * Validates the command from `at` to `end` in place, fills in `found` and returns its kind. Throws like
+ * `decodeCommand`: a command that passes can always be decoded.
  */
 export function checkCommand(
   bytes: Buffer,
@@ -207,7 +210,7 @@ export function checkCommand(
   const kind = operationKinds[bytes[operation] as number];
   if (kind === undefined) malformed(`${bytes[operation]} is not the number of an operation`);
   if (found.isBySlot) {
-    // Whether there is such a slot is for `apply` to say.
+    // `apply` checks whether the slot exists.
     checkUint(bytes, at + epochIndexAt, 'the index of the epoch');
     checkUint(bytes, at + sequenceAt, 'the sequence of a command by slot', 2);
   } else {
@@ -220,7 +223,7 @@ export function checkCommand(
   return kind;
 }
 
-/** Whether the command at `at`, which was checked, is one of a client. */
+/** Whether the validated command at `at` is a client command. */
 export function isOfClient(bytes: Buffer, at: number): boolean {
   return bytes[at] === clientNumber || bytes[at] === guardedNumber || hasSlot(bytes, at);
 }
@@ -233,7 +236,7 @@ function hasSlot(bytes: Buffer, at: number): boolean {
   return bytes[at] === slotNumber || bytes[at] === guardedSlotNumber;
 }
 
-/** The level that a `raiseFormat` at `at`, which was checked, names. */
+/** The target level of the validated `raiseFormat` command at `at`. */
 export function raisedLevelAt(bytes: Buffer, at: number): number {
   return bytes[at + 1] as number;
 }
@@ -253,7 +256,7 @@ function writeGuard(into: Buffer, at: number, { key, createRevision }: Guard): v
   writeByteString(into, at + guardBytes, key);
 }
 
-/** Where it ends. */
+/** Returns the offset after the guard. */
 function checkGuard(bytes: Buffer, at: number, end: number): number {
   checkRoom(at, guardBytes, end);
   checkUint(bytes, at, 'createRevision of the guard', 1);
@@ -271,7 +274,7 @@ function readGuard(bytes: Buffer, at: number): Guard {
   return { key: readText(bytes, at + guardBytes, guardEnd(bytes, at)), createRevision: readUint(bytes, at) };
 }
 
-/** All of the command at `at` that comes before its guard or operation, its number included. */
+/** Writes the command number and the session header, which precede the guard or operation. */
 function writeSession(into: Buffer, at: number, session: SessionStamp, isGuarded: boolean): void {
   if (isBySlot(session)) {
     into[at] = isGuarded ? guardedSlotNumber : slotNumber;

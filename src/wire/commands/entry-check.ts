@@ -1,6 +1,6 @@
-// Whether a member can read an entry, before it appends it. Goes over the payload in place: no object per
-// command, nothing unpacked, because every entry of every member passes here. What passes can be decoded when
-// it is applied: an entry that cannot would stop every member that has it, at each start anew.
+// Validates a log entry before a member appends it. Every entry passes through here on every member, so the
+// payload is checked in place, with no unpacking and no object per command. An entry that passes can always
+// be decoded: one that could not would crash every member that applies it, on every restart.
 
 import { asBuffer } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -12,8 +12,8 @@ import { newFindings, type Findings } from './layout.js';
 import { checkStamp } from './stamp.js';
 
 /**
- * Throws `FORMAT` when the entry's level, or that of one of its commands, is above what the software reads,
- * and `PROTOCOL`, naming the place, for a payload that is malformed or whose commands are not of its level.
+ * Throws `FORMAT` if the entry or one of its commands has a format level that this software does not support.
+ * Throws `PROTOCOL`, with the offset, if the payload is malformed or has a command above the entry's level.
  */
 export function checkEntryPayload(payload: Uint8Array, software: Software): void {
   const buffer = asBuffer(payload);
@@ -59,7 +59,7 @@ function checkLevelled(
   if (level > entryLevel) {
     malformed(`${kind} belongs to format level ${level}, its entry to ${entryLevel}`, start);
   }
-  // It names the level that its entry is of, or `apply` would meet another one than was looked at here.
+  // The target level must equal the entry's, or `apply` would move to a level that was not checked here.
   if (kind === 'raiseFormat' && raisedLevelAt(payload, start) !== entryLevel) {
     malformed('raiseFormat names another level than its entry', start);
   }
@@ -92,7 +92,7 @@ function checkStampAt(
   }
 }
 
-/** What is wrong with a command, with its place in the payload. */
+/** Rethrows a command's error with its offset in the payload. */
 function refuse(error: unknown, offset: number): never {
   if (!KvorumError.is(error)) throw error;
   return malformed(error.message, offset);

@@ -1,11 +1,11 @@
-// Payloads of log entries: a batch of commands behind a header written by hand, and the formation (entry 1).
-// These bytes are on disk for as long as the log is: the header's layout never changes, and an entry of a
-// format level that this software does not know is refused, never guessed at. All numbers are little-endian.
+// Encodes log entry payloads: command batches and the bootstrap record (entry 1). These bytes are persistent,
+// so the header layout never changes, and an entry with an unknown format level is rejected. All numbers are
+// little-endian.
 //
 //   batch:    u8 formatLevel, f64 clusterTimeMs, f64 wallTimeMs, u32 count, then the commands
-//   command:  u32 length without its stamp, u8 length of its stamp, the stamp (stamp.ts), bytes
+//   command:  u32 length of the command, u8 length of the principal tag, the tag (stamp.ts), the command
 //
-// A stamp is what the leader's door adds to a client's command, whose bytes stay as they came.
+// The leader adds the principal tag and leaves the client's bytes unchanged.
 
 import { assert } from '../../base/assert.js';
 import { asBuffer } from '../../base/bytes.js';
@@ -28,11 +28,11 @@ import { readCommand } from './command-codec.js';
 import { tooLarge } from './keys.js';
 import { checkStamp, readStamp, stampBytes, writeStamp } from './stamp.js';
 
-/** Of a restored cluster, and of any other one. */
+/** The record's format version for a restored cluster and for any other. */
 const formationFormatVersions = { restored: 3, plain: 2 } as const;
 
 export interface EntryContent {
-  /** The format level that its reader must know. */
+  /** The format level that a reader must support. */
   readonly level: number;
   readonly times: EntryTimes;
   readonly commands: Command[];
@@ -40,26 +40,26 @@ export interface EntryContent {
 
 export interface FormationMember {
   readonly nodeId: NodeId;
-  /** Of the data folder that this node had when the cluster was formed, 32 hexadecimal digits. */
+  /** Identifies the node's data directory at bootstrap; 32 hexadecimal digits. */
   readonly instanceId: string;
   /** host:port */
   readonly address: string;
 }
 
-/** Entry 1 of every log: what the cluster is and who its first members are. */
+/** The bootstrap record, entry 1 of every log: the cluster's id and its founding members. */
 export interface Formation {
   readonly clusterId: string;
   readonly members: readonly FormationMember[];
-  /** The format level that the state begins with: what every member's software knew then. 1 or more. */
+  /** The initial format level, which every founding member supported. At least 1. */
   readonly formatLevel: number;
-  /** Clusters that it was restored from, the newest last; absent: none. */
+  /** The clusters that this one was restored from, newest last; absent if there are none. */
   readonly earlierIds?: readonly string[] | undefined;
 }
 
 /**
- * A payload with the commands' bytes verbatim, in new memory. `level`: of the state that the commands are
- * for. `principals`: of each command, in whose name it was sent; absent where all are anonymous. The caller
- * keeps to `entryLimits` and gives times that are integers 0 .. 2^53-1 (a violation is a bug).
+ * Copies the commands verbatim into a new payload. `level` is the format level of the state they apply to.
+ * `principals` has each command's authenticated sender, and may be omitted if all are anonymous. The caller
+ * must respect `entryLimits` and pass integer times in 0 .. 2^53-1; both are asserted.
  */
 export function encodeEntryPayload(
   times: EntryTimes,
@@ -82,7 +82,7 @@ export function encodeEntryPayload(
       `times of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
   );
   assert(isLevel(level), () => `the format level of an entry must be 1 .. 255, not ${level}`);
-  // Not from Buffer's shared pool: an entry lives long in caches, and must not keep its pool alive with it.
+  // Avoid Buffer's shared pool: entries stay cached for a long time and would pin it.
   const payload = Buffer.allocUnsafeSlow(
     entryHeaderBytes + commands.length * commandHeaderBytes + stampsBytes + commandBytes,
   );
@@ -114,9 +114,9 @@ function bytesOfStamps(principals: readonly (PrincipalName | undefined)[]): numb
 }
 
 /**
- * Level, times and commands of a payload; values are views into `payload`. Throws `FORMAT` for a level above
- * the software's, and `CORRUPT`, naming place and reason, for anything that `encodeEntryPayload` cannot
- * have made of commands that were checked.
+ * Decodes a payload's level, times and commands. Values are views into `payload`. Throws `FORMAT` for an
+ * unsupported level, and `CORRUPT`, with offset and reason, for bytes that `encodeEntryPayload` cannot have
+ * produced from valid commands.
  */
 export function decodeEntryPayload(
   payload: Uint8Array,
@@ -139,7 +139,7 @@ export function decodeEntryPayload(
     try {
       commands.push(readLoggedCommand(buffer, offset, start, end, software));
     } catch (error) {
-      // Bytes are checked before they enter the log, so whatever is wrong with them now became wrong in it.
+      // Commands are validated before they are appended, so any error now means that the log is corrupt.
       if (!KvorumError.is(error)) throw error;
       throw corrupt(`command ${i}: ${error.message}`, offset, error);
     }
@@ -149,7 +149,7 @@ export function decodeEntryPayload(
   return { level, times, commands };
 }
 
-/** Only the times of a payload, of whichever level. Throws `CORRUPT` for a header that is damaged. */
+/** Decodes only the times of a payload, at any format level. Throws `CORRUPT` for an invalid header. */
 export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
   const buffer = asBuffer(payload);
   if (buffer.length < entryHeaderBytes)
@@ -162,7 +162,7 @@ export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
   return { clusterTimeMs, wallTimeMs };
 }
 
-/** The payload of entry 1. The caller has checked the members (a violation is refused by every decoder). */
+/** Encodes entry 1. The caller must validate the members, because every decoder rejects invalid ones. */
 export function encodeFormation(formation: Formation): Uint8Array {
   const members: WireValue[] = [];
   for (const member of formation.members) members.push(member.nodeId, member.instanceId, member.address);
@@ -175,9 +175,7 @@ export function encodeFormation(formation: Formation): Uint8Array {
   );
 }
 
-/**
- * Throws `CORRUPT`, naming place and reason, for anything that is not a formation, and for a newer format.
- */
+/** Throws `CORRUPT`, with location and reason, for an invalid bootstrap record or a newer format. */
 export function decodeFormation(payload: Uint8Array): Formation {
   if (payload.length > entryLimits.formationBytesMax) {
     throw corruptFormation(`${payload.length} bytes are over the limit of ${entryLimits.formationBytesMax}`);
@@ -220,7 +218,7 @@ function readFormation(payload: Uint8Array): Formation {
   return { clusterId, members, formatLevel, earlierIds };
 }
 
-/** Its lengths are at `offset`, then its stamp; the command itself is from `start` to `end`. */
+/** The two lengths are at `offset`, followed by the principal tag. The command spans `start` to `end`. */
 function readLoggedCommand(
   payload: Buffer,
   offset: number,

@@ -1,4 +1,4 @@
-// The bytes of operations on keys, which stand alone or as steps of a transaction.
+// Codecs for put, delete and deleteRange, used both as operations and as transaction steps.
 
 import { writeByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -25,11 +25,11 @@ import {
 
 type KeyOperation = PutOperation | DeleteOperation | DeleteRangeOperation;
 
-/** A condition follows: the revision that the key must be at. */
+/** Flag: a condition follows, which is the key's expected revision. */
 export const hasCondition = 1;
-/** Of what is put: its lease follows, after the condition. */
+/** Flag of a put: a lease id follows the condition. */
 export const hasLease = 2;
-/** Of a range: it has an end, which follows. */
+/** Flag of a range: it has an end key. */
 export const hasEnd = 1;
 
 export const keyCodecs: {
@@ -134,7 +134,7 @@ export function leaseBytes(leaseId: LeaseId | undefined): number {
   return leaseId === undefined ? 0 : uintBytes;
 }
 
-/** Where the lease that may be at `at` ends. */
+/** Validates the optional lease id at `at`. Returns the offset after it. */
 export function checkLease(bytes: Buffer, at: number, end: number, flags: number, found: Findings): number {
   if ((flags & hasLease) === 0) return at;
   checkRoom(at, uintBytes, end);
@@ -147,7 +147,7 @@ function writeCondition(into: Buffer, at: number, condition: Condition | undefin
   if (condition !== undefined) writeUint(into, at, condition.revision);
 }
 
-/** Where the condition that may be at `at` ends. */
+/** Validates the optional condition at `at`. Returns the offset after it. */
 function checkCondition(bytes: Buffer, at: number, end: number, flags: number): number {
   if (flags === 0) return at;
   if (flags !== hasCondition) {

@@ -1,30 +1,29 @@
-// How commands are laid out in bytes. Every field stands where the lengths before it say, so that a command
-// is looked at where it is: nothing is unpacked. Numbers are little-endian; there is one way to write each
-// command, and what is written in another way is refused. These bytes are in the log for as long as the log
-// is: a later format level adds numbers and flags and moves nothing.
+// The binary layout of commands. Each field's offset follows from the preceding lengths, so a command is
+// validated and read in place. Numbers are little-endian. Each command has one canonical encoding, and any
+// other is rejected. These bytes are persistent: a later format level may add numbers and flags but never
+// moves a field.
 //
-//   command of a client:  u8 1, session id (16), u64 createdClusterTimeMs, u64 sequence,
-//                         u64 acknowledgedThrough, then its operation
-//   … under a guard:      u8 5, the same up to its operation, then the guard: u64 createRevision, u16
-//                         length of the key, key; then its operation
-//   … by slot:            u8 7, or 8 under a guard; in the 24 bytes of id and time: u32 slot, u32 position
-//                         and u64 index of the epoch, the first 8 bytes of the id
-//   of a leader:          u8 number, then its fields
-//   operation:            u8 number, u8 flags, then its fields; those that a flag names are the last ones, in
-//                         the order of the flags
+//   client command:  u8 1, session id (16), u64 createdClusterTimeMs, u64 sequence,
+//                    u64 acknowledgedThrough, then the operation
+//   … guarded:       u8 5, the same header, then the guard (u64 createRevision, u16 key length, key),
+//                    then the operation
+//   … by slot:       u8 7, or 8 if guarded; the 24 bytes of id and time hold u32 slot, the epoch's
+//                    u32 position and u64 index, and the first 8 bytes of the id
+//   leader command:  u8 number, then its fields
+//   operation:       u8 number, u8 flags, then its fields; optional fields come last, in flag order
 
 import { assert } from '../../base/assert.js';
 import { hasByteString, joinWords, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
 
-/** What is noticed of a command while it is looked over. */
+/** Counts and features collected while a command is validated. */
 export interface Findings {
-  /** Compares and steps of transactions, those of transactions in them included. */
+  /** Compares and steps, including those of nested transactions. */
   operations: number;
   transactions: number;
   ranges: number;
-  /** Something is written under a lease. */
+  /** The command attaches a key to a lease. */
   putsWithLease: boolean;
   isGuarded: boolean;
   isBySlot: boolean;
@@ -41,23 +40,23 @@ export function newFindings(): Findings {
   };
 }
 
-/** All of it is about the fields of one operation: its number and flags stand before `at`. */
+/** The codec for one operation's fields. Its number and flags precede `at`. */
 export interface Codec<O extends ClientOperation | TransactionStep> {
   readonly number: number;
   flags(operation: O): number;
-  /** Bytes that the fields take. */
+  /** The encoded size of the fields. */
   size(operation: O): number;
   write(into: Buffer, at: number, operation: O): void;
   /**
-   * Where the fields end. Looks at them in place and makes nothing but `found`. Throws for all that `write`
-   * does not make of a sound operation.
+   * Validates the fields in place, updates `found` and returns the offset after them. Throws for any bytes
+   * that `write` would not produce from a valid operation.
    */
   check(bytes: Buffer, at: number, end: number, flags: number, found: Findings): number;
-  /** Of fields that `check` has passed. Values are views into `bytes`. */
+  /** Decodes fields that passed `check`. Values are views into `bytes`. */
   read(bytes: Buffer, at: number, flags: number): O;
 }
 
-/** Of numbers that may be 0 .. 2^53-1. */
+/** The encoded size of an integer in 0 .. 2^53-1. */
 export const uintBytes = 8;
 const highMax = 0x1f_ffff;
 
@@ -67,7 +66,7 @@ export function writeUint(into: Buffer, at: number, value: number): void {
   writeLittleWord(into, at + 4, Math.floor(value / 0x1_0000_0000));
 }
 
-/** Of bytes that `checkUint` has passed. */
+/** Reads an integer that passed `checkUint`. */
 export function readUint(bytes: Buffer, at: number): number {
   return joinWords(littleWordAt(bytes, at + 4), littleWordAt(bytes, at));
 }
@@ -77,7 +76,7 @@ export function writeUint32(into: Buffer, at: number, value: number): void {
   writeLittleWord(into, at, value);
 }
 
-/** Buffer's own methods look at their arguments, and take three times as long. */
+/** Reads a little-endian u32. Buffer's own methods validate their arguments and are three times slower. */
 export function littleWordAt(bytes: Buffer, at: number): number {
   const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
   const high = (bytes[at + 2] as number) | ((bytes[at + 3] as number) << 8);
@@ -98,7 +97,7 @@ export function checkUint(bytes: Buffer, at: number, name: string, min = 0): voi
   malformed(`${name} must be an integer ${min} .. 2^53-1`);
 }
 
-/** Throws `PROTOCOL` unless so many bytes follow `at` before `end`. */
+/** Throws `PROTOCOL` unless `bytes` bytes fit between `at` and `end`. */
 export function checkRoom(at: number, bytes: number, end: number): void {
   if (at + bytes > end) malformed('it ends too early');
 }
@@ -108,8 +107,8 @@ export function readText(bytes: Buffer, at: number, end: number): ByteString {
 }
 
 /**
- * As `readText`, for a field that is mostly what it was in the command before: then it is the same string,
- * which is neither made nor hashed again when it is looked up.
+ * Creates a `readText` that caches its last result, for a field that usually repeats between commands.
+ * Reusing the string avoids an allocation, and rehashing it in map lookups.
  */
 export function repeatedTextReader(): typeof readText {
   let last: ByteString = '';
@@ -123,7 +122,7 @@ export function malformed(what: string): never {
   throw new KvorumError('PROTOCOL', `malformed command: ${what}`);
 }
 
-/** The kinds of the codecs, each in the place of its number. */
+/** The codecs' kinds, indexed by their numbers. */
 export function byNumber<K extends string>(
   codecs: Readonly<Record<K, { readonly number: number }>>,
 ): readonly K[] {

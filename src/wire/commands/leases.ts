@@ -1,7 +1,7 @@
-// The bytes of operations on leases.
+// Codecs for the lease operations.
 //
 //   grantLease:   u64 leaseId, u64 ttlMs
-//   keepLeases:   u16 count, then so many u64 leaseIds
+//   keepLeases:   u16 count, then `count` u64 leaseIds
 //   revokeLease:  u64 leaseId
 
 import { KvorumError } from '../../base/errors.js';

@@ -1,6 +1,6 @@
-// Entries that say who the members are, after the formation has said it first. The core reads of them who
-// votes (`votersOf`); where members are, which folder is whose and what becomes of them is the server's
-// matter. These bytes are on disk for as long as the log and the store are.
+// Encodes the membership entries that follow the bootstrap record. The Raft core uses only the voters and
+// learners (`votersOf`); addresses, instance ids and planned changes are for the server. These bytes persist
+// in the log and the store.
 
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -16,9 +16,9 @@ const membersFormatVersion = 1;
 const width = 4;
 
 /**
- * `voter` votes, `learner` never does. A `newcomer` gets the log and votes once it has caught up. In a joint
- * configuration (dissertation §4.3) a `joining` member votes in the new one only, a `leaving` one in the old
- * one; the configuration that follows ends the joining and the leaving.
+ * A `voter` votes and a `learner` never does. A `newcomer` is a learner that is promoted once it has caught
+ * up. In a joint configuration (dissertation §4.3), a `joining` member votes only in the new half and a
+ * `leaving` member only in the old. The next configuration completes both changes.
  */
 export type MemberRole = 'voter' | 'learner' | 'newcomer' | 'joining' | 'leaving';
 
@@ -32,30 +32,30 @@ export const memberRole: Field<MemberRole> = word<MemberRole>({
 
 const memberFields = {
   nodeId,
-  /** Of its data folder. */
+  /** Identifies the member's data directory. */
   instanceId: hex(32),
   address: ascii(fieldLimits.addressLengthMax),
-  /** An entry has said the address: what the cluster files of nodes say of it is of no account any more. */
+  /** A log entry set the address, which overrides the one in the cluster files. */
   isMoved: boolean,
   role: memberRole,
-  /** Of a newcomer: who leaves when it begins to vote. */
+  /** For a `newcomer`: the member that is removed when this one is promoted. */
   replaces: optional(nodeId),
 };
 export type ClusterMember = ValuesOf<typeof memberFields>;
 const members = listOf(row('member', memberFields), fieldLimits.membersMax);
 
-/** Somebody joined with it, and nobody will again; known for as long as it would be taken. */
+/** A join token that has been used. It is remembered until it expires, so it cannot be used again. */
 const usedTokenFields = { tokenId: hex(16), nodeId, expiresMs: count };
 export type UsedToken = ValuesOf<typeof usedTokenFields>;
 const usedTokens = listOf(row('token', usedTokenFields), fieldLimits.usedTokensMax);
 
-/** The newest ones: an id is never used again. */
+/** The most recently removed ids. An id is never reused. */
 const removed = arrayOf(nodeId, fieldLimits.removedMembersMax);
 
 export interface ClusterMembers {
   readonly members: readonly ClusterMember[];
   readonly usedTokens: readonly UsedToken[];
-  /** Ids of who was a member, oldest first. */
+  /** The ids of former members, oldest first. */
   readonly removed: readonly NodeId[];
 }
 
@@ -68,7 +68,7 @@ export function encodeMembers(given: ClusterMembers): Uint8Array {
   ]);
 }
 
-/** Throws `CORRUPT`, naming place and reason, for anything that is no such entry, and for a newer format. */
+/** Throws `CORRUPT`, with location and reason, for an invalid entry or a newer format. */
 export function decodeMembers(payload: Uint8Array): ClusterMembers {
   try {
     if (payload.length > entryLimits.formationBytesMax) {
@@ -94,7 +94,7 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
   }
 }
 
-/** Who the members are before any entry but the formation speaks of them. */
+/** The initial membership defined by the bootstrap record. */
 export function membersOf(formation: Formation): ClusterMembers {
   const founders = formation.members.map((member) => ({
     ...member,
@@ -105,7 +105,7 @@ export function membersOf(formation: Formation): ClusterMembers {
   return { members: founders, usedTokens: [], removed: [] };
 }
 
-/** What the core needs to know. */
+/** The Raft configuration for this membership. */
 export function votersOf(given: ClusterMembers): Configuration {
   const ids = (...roles: readonly MemberRole[]): NodeId[] =>
     given.members.flatMap((member) => (roles.includes(member.role) ? [member.nodeId] : []));
@@ -118,7 +118,7 @@ export function isJoint({ members: all }: ClusterMembers): boolean {
   return all.some(({ role }) => role === 'joining' || role === 'leaving');
 }
 
-/** What follows a joint configuration. */
+/** The configuration that follows a joint one. */
 function afterJoint({ members: all, usedTokens: tokens, removed: before }: ClusterMembers): ClusterMembers {
   const leaving = all.filter(({ role }) => role === 'leaving').map((member) => member.nodeId);
   return {
@@ -130,7 +130,7 @@ function afterJoint({ members: all, usedTokens: tokens, removed: before }: Clust
   };
 }
 
-/** The list of who was removed, with these too. */
+/** Appends `gone` to the bounded list of removed ids. */
 export function retire(before: readonly NodeId[], gone: readonly NodeId[]): NodeId[] {
   return [...before, ...gone].slice(-fieldLimits.removedMembersMax);
 }

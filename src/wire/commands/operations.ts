@@ -1,7 +1,6 @@
-// The bytes of what clients ask for, one codec per operation, under the keys of the operations in `kv`.
-// Numbers and flags never change their meaning. What is wrong with an argument is said to the user, not to
-// the programmer of a client: it is `TOO_LARGE` or `INVALID_ARGUMENT` where other bytes would be
-// `PROTOCOL`.
+// The codecs of all client operations, keyed by the operation kinds in `kv`. Numbers and flags never change
+// their meaning. An invalid argument is a user error (`TOO_LARGE` or `INVALID_ARGUMENT`), whereas other
+// malformed bytes are a client bug (`PROTOCOL`).
 
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type ClientOperation } from '../../kv/commands.js';

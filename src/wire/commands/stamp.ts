@@ -1,10 +1,8 @@
-// The stamp around a client's command in the log: what the leader knows of its sender. A kind comes first, so
-// that a later format level can say more in another one. These bytes are in the log for as long as the log
-// is.
+// The principal tag that precedes a client command in the log and records its authenticated sender. These
+// bytes are persistent. The tag starts with a kind, so that a later format level can add others. An anonymous
+// command has no tag.
 //
-//   u8 1, the name of the principal, up to the end of the stamp
-//
-// An anonymous command has no stamp.
+//   u8 1, then the principal's name up to the end of the tag
 
 import { writeByteString } from '../../base/bytes.js';
 import type { PrincipalName } from '../../kv/commands.js';
@@ -16,12 +14,12 @@ import { malformed, repeatedTextReader } from './layout.js';
 const principalKind = 1;
 const readName = repeatedTextReader();
 
-/** Length of the stamp, bytes. */
+/** The size of the tag. */
 export function stampBytes(principal: PrincipalName | undefined): number {
   return principal === undefined ? 0 : 1 + principal.length;
 }
 
-/** Returns where it ends. */
+/** Returns the offset after the tag. */
 export function writeStamp(into: Buffer, at: number, principal: PrincipalName | undefined): number {
   if (principal === undefined) return at;
   into[at] = principalKind;
@@ -29,8 +27,8 @@ export function writeStamp(into: Buffer, at: number, principal: PrincipalName | 
 }
 
 /**
- * Looks over the stamp, of one byte or more, from `at` up to the command at `end`. `level`: of their entry.
- * Throws `PROTOCOL`: whatever passes here can be read.
+ * Validates the non-empty tag from `at` up to the command at `end`. `level` is the entry's format level.
+ * Throws `PROTOCOL`: a tag that passes can always be decoded.
  */
 export function checkStamp(
   bytes: Buffer,
@@ -47,7 +45,7 @@ export function checkStamp(
   if (!isOfClient(bytes, end)) malformed('it has a stamp, which only commands of clients have');
 }
 
-/** Of a stamp that `checkStamp` has passed. */
+/** Reads a tag that passed `checkStamp`. */
 export function readStamp(bytes: Buffer, at: number, end: number): PrincipalName {
   return readName(bytes, at + 1, end);
 }

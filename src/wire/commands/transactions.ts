@@ -1,13 +1,13 @@
-// The bytes of transactions. Steps are operations as they are alone, number and flags included; those that
-// only read have numbers of the same row.
+// The codec for transactions. A step is encoded like a standalone operation, including its number and flags.
+// Read-only steps take their numbers from the same sequence.
 //
-//   transaction:  u16 compares, u16 steps of success, u16 steps of failure, then all of them in this order
-//   compare:      u8 number, u8 flags, u16 length of the start, u16 length of the end, start, end; then a u64
-//                 number, or u32 length and the value. One key is a start that is no span.
-//   get:          u16 length of the key, key
-//   range:        u16 length of the start, u16 length of the end, u64 limit, start, end
-//   mutate:       as a put; its flags say how, and the value is the operand
-//   putStamped:   as a put, whose key is the prefix
+//   transaction:  u16 compares, u16 success steps, u16 failure steps, then all of them in this order
+//   compare:      u8 number, u8 flags, u16 start length, u16 end length, start, end; then a u64
+//                 number, or a u32 length and the value. A single key is a start without the span flag.
+//   get:          u16 key length, key
+//   range:        u64 limit, u16 start length, u16 end length, start, end
+//   mutate:       like a put; the flags select the mutation, and the value is the operand
+//   putStamped:   like a put, with the prefix as its key
 
 import { asBuffer, writeByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -47,7 +47,7 @@ import {
 } from './layout.js';
 
 const countsBytes = 6;
-/** Number and flags of a compare or of a step. */
+/** The number and flags of a compare or a step. */
 const headerBytes = 2;
 
 const compareNumbers: Readonly<Record<Compare['kind'], number>> = {
@@ -184,7 +184,7 @@ export const transactionCodec: Codec<TransactionOperation> = {
   check: (bytes, at, end, flags, found) => checkTransaction(bytes, at, end, flags, found, 1),
 };
 
-/** The bytes of a transaction that only reads, and so is no command. */
+/** Encodes a read-only transaction, which is sent without a command header. */
 export function encodeTransaction(transaction: TransactionOperation): Uint8Array {
   const bytes = Buffer.allocUnsafe(transactionBytes(transaction));
   writeTransaction(bytes, 0, transaction);
@@ -205,7 +205,7 @@ function codecOf(kind: TransactionStep['kind']): StepCodec<TransactionStep> {
 
 // ---- transactions
 
-/** What it takes in its command. */
+/** The encoded size of the transaction. */
 export function transactionBytes({ compare, success, failure }: TransactionOperation): number {
   let bytes = countsBytes;
   for (const one of compare) bytes += compareSize(one);
@@ -236,7 +236,7 @@ function writeTransaction(into: Buffer, at: number, transaction: TransactionOper
   }
 }
 
-/** Throws `TOO_LARGE` for more of anything than a command may hold, and as `checkCommand`. */
+/** Throws `TOO_LARGE` if a count exceeds its per-command limit, and otherwise like `checkCommand`. */
 function checkTransaction(
   bytes: Buffer,
   at: number,
@@ -388,13 +388,13 @@ function readPair(bytes: Buffer, at: number): [key: ByteString, value: Uint8Arra
   return [readText(bytes, at + 6, valueAt), bytes.subarray(valueAt, valueEnd)];
 }
 
-// ---- parts of both
+// ---- shared by compares and steps
 
 function spanOf(of: ByteString | KeySpan): KeySpan {
   return typeof of === 'string' ? { start: of, end: undefined } : of;
 }
 
-/** Returns where it ends. */
+/** Returns the offset after the span. */
 function writeSpan(into: Buffer, at: number, start: ByteString, end: ByteString): number {
   into.writeUInt16LE(start.length, at);
   into.writeUInt16LE(end.length, at + 2);

@@ -1,4 +1,4 @@
-// Messages between nodes of one cluster.
+// Encodes and decodes the messages between the nodes of a cluster.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Message } from '../../raft/messages.js';
@@ -15,17 +15,17 @@ const otherCodec = frameCodec<Exclude<PeerFrame, PeerRaft>>(peerFrames);
 
 const greetingCodec = frameCodec<GreetingFrame>(greetingFrames);
 
-/** The largest message of a greeting, bytes: one with a formation. */
+/** The size limit of a handshake message, which may carry the bootstrap record. */
 const greetingBytesMax: number = entryLimits.formationBytesMax + 4_096;
 
-/** One message of all frames. Throws `TOO_LARGE` over the limits of a message. */
+/** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodePeerFrames(frames: readonly PeerFrame[]): Uint8Array {
   return packMessage(frames.map(toWire));
 }
 
 /**
- * As many messages as the frames need to stay near `messageBytesTarget`. Throws `TOO_LARGE` for a single
- * frame.
+ * Splits the frames into messages of about `messageBytesTarget`. Throws `TOO_LARGE` if a single frame is too
+ * large.
  */
 export function encodePeerMessages(frames: readonly PeerFrame[]): Uint8Array[] {
   return packMessages(frames.map(toWire));
@@ -37,8 +37,8 @@ export function decodePeerFrames(bytes: Uint8Array): PeerFrame[] {
 }
 
 /**
- * The frames of a message on a link whose other side has not proved who it is: nothing but a greeting is
- * looked at. Throws `PROTOCOL`.
+ * Decodes a message from a peer that is not authenticated yet. Throws `PROTOCOL` for anything but handshake
+ * frames.
  */
 export function decodeGreeting(bytes: Uint8Array): GreetingFrame[] {
   if (bytes.length > greetingBytesMax) {

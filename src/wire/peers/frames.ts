@@ -1,5 +1,5 @@
-// Frames between nodes of one cluster, each declared once; those of the consensus core stand in
-// `raft-frames`, those of a snapshot on its way in `snapshots/frames`.
+// Declares the frames between nodes. Raft messages are in `raft-frames.ts`, and snapshot frames in
+// `snapshots/frames.ts`.
 
 import { termMax } from '../../base/terms.js';
 import { formatLevels } from '../../kv/format-level.js';
@@ -9,35 +9,36 @@ import { frame, grown, hello, type FrameOf, type FrameTable } from '../frame.js'
 import { entryLimits, fieldLimits } from '../limits.js';
 import { snapshotFrames, type SnapshotFrame } from '../snapshots/frames.js';
 
-/** Bytes of a nonce, of a proof and of the secret of a cluster. */
+/** The size of a nonce, a proof and the cluster secret. */
 export const proofBytes = 32;
 const proofField = bytes(proofBytes, proofBytes);
 
 /**
- * First frame on a peer link, from the dialing and then from the accepting node. Anybody may ask for it, so a
- * member says nothing in it but its name and a number that nobody has seen; a node without a cluster has
- * nothing to hide yet.
+ * The first frame on a peer link, sent by the dialer and then by the acceptor. The other side is not
+ * authenticated yet, so a member reveals only its name and a fresh nonce. A node without a cluster has
+ * nothing to hide.
  */
 const peerHello = hello(1, {
   nodeId,
-  /** Whom the sender means to talk to. */
+  /** The intended recipient. */
   to: nodeId,
-  /** Drawn for this link alone: what the other side proves, it proves of now. */
+  /** Random for each link, so that the other side's proof cannot be a replay. */
   nonce: proofField,
-  /** Drawn at random when the node's data folder was made; only of a node that is part of no cluster. */
+  /** Generated when the node's data directory was created. Sent only by a node without a cluster. */
   instanceId: optional(hex(32)),
-  /** Of such a node's cluster file, to tell two files apart before a cluster is formed: ids sorted. */
+  /** The sorted ids in that node's cluster file, to detect mismatched files before bootstrap. */
   memberIds: arrayOf(nodeId, fieldLimits.membersMax),
-  /** Of an accepting member to a dialing one: that it knows the secret of the cluster. */
+  /** Sent by an accepting member to a dialing member: proof that it knows the cluster secret. */
   proof: optional(proofField),
 });
 export type PeerHello = FrameOf<typeof peerHello>;
 
 /**
- * The accepting node will not talk to the dialing one; it closes after this. `FORMAT`: the software of the
- * dialing node is below the format level of the other one's store. Only words to a member. A node without a
- * cluster goes by two of them: its name is that of a member with another data folder (`otherData`), or of no
- * member (`noMember`). A member that has heard the proof of the other side believes `removed`.
+ * The acceptor rejects the dialer and then closes the link. `FORMAT`: the dialer's software does not support
+ * the format level of the acceptor's store. For a member, a rejection is only informational, except that it
+ * trusts `removed` after verifying the sender's proof. A node without a cluster acts on two codes:
+ * `otherData` (its name belongs to a member with another data directory) and `noMember` (no member has its
+ * name).
  */
 const refusal = frame(2, 'refusal', {
   code: word({ PROTOCOL: 0, IDENTITY: 1, FORMAT: 2, otherData: 3, noMember: 4, removed: 5 }),
@@ -46,55 +47,62 @@ const refusal = frame(2, 'refusal', {
 export type PeerRefusal = FrameOf<typeof refusal>;
 
 /**
- * What a member says of itself once the other side has proved that it is one, under a proof of its own
- * (proof-input.ts): from the dialing and then from the accepting one.
+ * A member's authenticated statement about itself (proof-input.ts), sent once the other side has proved its
+ * membership: first by the dialer, then by the acceptor.
  */
 const plainProof = frame(3, 'proof', {
-  /** Drawn at random at each start of the process. */
+  /** Generated at each process start. */
   incarnation: hex(32),
-  /** Of the state in the sender's store. */
+  /** The format level of the sender's store. */
   formatLevel: uint(fieldLimits.formatLevelMax, formatLevels.min),
-  /** Of a member that takes part; `undefined` while the node is recovering. */
+  /** `undefined` while the node is recovering. */
   currentTerm: optional(uint(termMax)),
-  /** The member takes entries and acknowledges them, but does not vote before it has caught up. */
+  /** The member accepts and acknowledges entries, but does not vote until it has caught up. */
   catchingUp: boolean,
   proof: proofField,
 });
 
-/** In a cluster whose members have changed it says who they are, so that nobody looks for those of before. */
+/**
+ * After a membership change, the proof also carries the current members, so that peers stop looking for
+ * former ones.
+ */
 const peerProof = grown(plainProof, {
-  /** Payload of the entry about the members that is in effect at the sender (commands/members.ts) … */
+  /** The payload of the membership entry in effect on the sender (commands/members.ts). */
   members: bytes(entryLimits.formationBytesMax),
-  /** … its index … */
+  /** The log index of that entry. */
   membersIndex: count,
-  /** … and whether it was applied there, so that it stays in every log. */
+  /** Whether the sender has applied that entry, which means that it is committed. */
   areMembersDecided: boolean,
 });
 export type PeerProof = FrameOf<typeof peerProof>;
 
-/** What makes a node a member, to one that missed the forming: only on a link that the sender dialed. */
+/**
+ * Gives the bootstrap record and the cluster secret to a member that missed the bootstrap. Sent only on a
+ * link that the sender dialed.
+ */
 const plainFormation = frame(4, 'formation', {
   /** Payload of entry 1. */
   formation: bytes(entryLimits.formationBytesMax),
   secret: proofField,
-  /** Of the state in the sender's store. */
+  /** The format level of the sender's store. */
   formatLevel: uint(fieldLimits.formatLevelMax, formatLevels.min),
   /**
-   * The nonces of links that came from the receiver's name: one of them it has sent to the sender's address.
+   * The nonces of the inbound links that claimed the receiver's name. The receiver must have sent one of them
+   * to the sender's address.
    */
   echoes: arrayOf(proofField, 16),
 });
-/** To one that the cluster has taken in since: who the members are now, as in a proof. */
+/** For a member that joined later, the frame also carries the current members, as a proof does. */
 const peerFormation = grown(plainFormation, {
   members: bytes(entryLimits.formationBytesMax),
   membersIndex: count,
 });
 export type PeerFormation = FrameOf<typeof peerFormation>;
 
-/** What the sender's state hash is after an index. `asks`: the receiver is to say what its own is. */
+/** The sender's state hash at an index. With `asks`, the receiver responds with its own. */
 const stateHash = frame(40, 'stateHash', {
   index: count,
-  /** Of the entry there: after another entry the state is another one, and neither is wrong. */
+  /** The term of the entry at `index`. Hashes for different entries are not comparable. */
   term: uint(termMax),
   formatLevel: uint(fieldLimits.formatLevelMax, formatLevels.min),
   hash: hex(fieldLimits.hashDigits),
@@ -102,13 +110,13 @@ const stateHash = frame(40, 'stateHash', {
 });
 export type StateHashFrame = FrameOf<typeof stateHash>;
 
-/** A message of the core. On the wire it is a frame of its own, without an inner layer. */
+/** A Raft message. On the wire it is a top-level frame, without this wrapper. */
 export interface PeerRaft {
   readonly kind: 'raft';
   readonly message: Message;
 }
 
-/** The frames by which two nodes find out who they are, before any other is looked at. */
+/** The handshake frames, which authenticate two nodes before any other frame is accepted. */
 export type GreetingFrame = PeerHello | PeerRefusal | PeerProof | PeerFormation;
 
 export type PeerFrame = GreetingFrame | PeerRaft | StateHashFrame | SnapshotFrame;

@@ -1,24 +1,25 @@
-// What two members prove to each other, as bytes: everything that both sides said before, who they are by the
-// formation, and which side proves it. A proof for one direction, link, pair or claim is none for another.
+// Builds the transcript that members authenticate in their handshake: both hellos, both instance ids from the
+// bootstrap record, and the proving side. A proof is therefore not valid for another direction, link, pair of
+// nodes or claim.
 
 import { packValue } from '../codec.js';
 import type { WireValue } from '../values.js';
 import type { PeerHello, PeerProof } from './frames.js';
 
-/** Both hellos of a link, and what neither of them says. */
+/** Both hellos of a link, and the context that neither of them carries. */
 export interface Greeting {
   readonly clusterId: string;
   readonly dialer: PeerHello;
   readonly acceptor: PeerHello;
-  /** By the formation, of the two names. */
+  /** The instance ids that the bootstrap record has for the two nodes. */
   readonly dialerInstanceId: string;
   readonly acceptorInstanceId: string;
 }
 
-/** What a member says of itself in its proof. */
+/** The fields that a member asserts in its proof. */
 export type PeerClaim = Omit<PeerProof, 'kind' | 'proof'>;
 
-/** The proof of `side` over the greeting, and over what it claims; its first one comes without a claim. */
+/** The bytes that `side` authenticates: the handshake and its claim. Its first proof has no claim. */
 export function proofInput(
   side: 'dialer' | 'acceptor',
   greeting: Greeting,

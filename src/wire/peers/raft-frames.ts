@@ -1,6 +1,5 @@
-// The messages of the consensus core as frames. Those of every write and every read are encoded and decoded
-// by hand. Whether `from` is the node that the link belongs to is for the receiver to check, not visible
-// here.
+// Declares the frames for Raft messages. Those used by every write and read have hand-written codecs. The
+// receiver must check that `from` is the link's authenticated peer.
 
 import type { AppendEntries, Heartbeat, HeartbeatResult, Message } from '../../raft/messages.js';
 import type {
@@ -29,10 +28,13 @@ const voteAnswer = {
 const entriesMax = 10_000;
 const prevLogIndexMax = Number.MAX_SAFE_INTEGER - entriesMax;
 const entryKind = word<EntryKind>({ command: 0, noop: 1, configuration: 2 });
-/** Of each entry: term, kind, payload. */
+/** Positions per entry: term, kind and payload. */
 const entryPositions = 3;
 
-/** In one array. Indexes follow from the places in it and from prevLogIndex, the position before it. */
+/**
+ * The entries, flattened into one array. Their indexes are derived from prevLogIndex, which is the preceding
+ * field.
+ */
 const entries: Field<readonly LogEntry[]> = {
   write: (list) => {
     const positions: WireValue[] = [];
@@ -131,7 +133,10 @@ const plainHeartbeatResult = byHand<Omit<HeartbeatResult, 'promisedMs'>>(
   }),
 );
 
-/** Where leaders have leases it is longer: who does not know that has no such setting. */
+/**
+ * The extra field is sent only with leader leases. A version that cannot decode it does not have that setting
+ * either.
+ */
 const heartbeatResult: Frame<HeartbeatResult> = grown(plainHeartbeatResult, { promisedMs: count });
 
 const readIndex: Frame<ReadIndexRequest> = byHand<ReadIndexRequest>(

@@ -1,4 +1,4 @@
-// The frames of a snapshot on its way from one node to another, each declared once.
+// Declares the frames of a snapshot transfer between two nodes.
 
 import type { StoreRecord } from '../../kv/store.js';
 import { byteString, bytes, count, hex, listOf, message, positive, row, uint, word } from '../fields.js';
@@ -6,33 +6,39 @@ import type { Row } from '../fields.js';
 import { frame, grown, type FrameOf, type FrameTable } from '../frame.js';
 import { fieldLimits, subMax, wireLimits } from '../limits.js';
 
-/** Drawn by the sending node, unique in its process. What names another one is late and has no effect. */
+/**
+ * Identifies a transfer, and is unique within the sender's process. Frames with another id are stale and are
+ * ignored.
+ */
 const sendingId = count;
 
-/** May this node send the state that its store holds? Answered by `snapshotCursor` or a refusal. */
+/** Offers the state in the sender's store. The response is `snapshotCursor` or a rejection. */
 const snapshotOffer = grown(
   frame(30, 'snapshotOffer', {
     sendingId,
-    /** Of the sender's view; a later one may be sent in the end, and its `end` chunk says which. */
+    /**
+     * Describes the sender's current view. It may end up sending a later one, which the `end` chunk
+     * identifies.
+     */
     appliedIndex: count,
     appliedTerm: count,
     revision: count,
-    /** Of the state in that view: a receiver whose software is below it refuses. */
+    /** The format level of that view. A receiver that does not support it rejects the offer. */
     formatLevel: uint(fieldLimits.formatLevelMax, 1),
   }),
   {
-    /** What is gone of the history in that view, as the record of removals has it; absent: nothing is. */
+    /** The progress of history garbage collection in that view; absent if nothing was removed. */
     removalBegun: count,
     removalDone: count,
   },
 );
 export type SnapshotOffer = FrameOf<typeof snapshotOffer>;
 
-/** The receiver holds history through this record durably (0, 0: none); the sender goes on after it. */
+/** The receiver durably holds history through this position (0, 0 if none). The sender resumes after it. */
 const snapshotCursor = frame(31, 'snapshotCursor', { sendingId, revision: count, sub: uint(subMax) });
 export type SnapshotCursor = FrameOf<typeof snapshotCursor>;
 
-/** What a chunk holds: records of history, of tables, or the one applied record that ends all. */
+/** A chunk's contents: history records, table records, or the applied-state record that ends the snapshot. */
 export type SnapshotPart = 'history' | 'tables' | 'end';
 
 const records: Row<StoreRecord> = row('records', {
@@ -42,26 +48,28 @@ const records: Row<StoreRecord> = row('records', {
 
 const snapshotChunk = frame(32, 'snapshotChunk', {
   sendingId,
-  /** From 1, one more with each chunk. */
+  /** Starts at 1 and increases by one with each chunk. */
   sequence: positive,
   part: word<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
-  /** As they stand in the sender's store, ascending. More than about 200 KiB only for one larger record. */
+  /**
+   * Raw records of the sender's store, ascending. About 200 KiB at most, unless a single record is larger.
+   */
   records: listOf(records, wireLimits.chunkRecordsMax),
-  /** `hashChunk` over all of that. */
+  /** `hashChunk` of the fields above. */
   hash: hex(fieldLimits.hashDigits),
 });
 export type SnapshotChunk = FrameOf<typeof snapshotChunk>;
 
 /**
- * `written`: more may come. `staged`: the whole snapshot is durable, and it was verified. `refused`: the
- * receiver takes no more of it, for this reason.
+ * `written`: the receiver is ready for more. `staged`: the whole snapshot is durable and verified. `refused`:
+ * the receiver aborts the transfer, and `message` says why.
  */
 const snapshotResult = frame(33, 'snapshotResult', {
   sendingId,
-  /** The chunk that is answered; 0: the offer. */
+  /** The chunk that this responds to; 0 for the offer. */
   sequence: count,
   state: word({ written: 0, staged: 1, refused: 2 }),
-  /** Empty unless refused. */
+  /** Empty unless the state is `refused`. */
   message,
 });
 export type SnapshotResult = FrameOf<typeof snapshotResult>;
