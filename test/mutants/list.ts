@@ -19,7 +19,6 @@ import { principalMutants } from './principals.js';
 import { readLevelMutants } from './read-levels.js';
 import { recoveryMutants } from './recovery.js';
 import { replicationMutants } from './replication.js';
-import { requestPoolMutants } from './request-pool.js';
 import { restoreMutants } from './restores.js';
 import { scrubMutants } from './scrubs.js';
 import { serviceMutants } from './services.js';
@@ -36,7 +35,6 @@ export const mutants: readonly Mutant[] = [
   ...memoryMutants,
   ...serviceMutants,
   ...readLevelMutants,
-  ...requestPoolMutants,
   ...clientCallMutants,
   ...transactionMutants,
   ...compactionMutants,

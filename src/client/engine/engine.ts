@@ -20,7 +20,6 @@ import { momentOf, msBetween, type Moment } from './liveness.js';
 import { RequestQueues } from './request-queues.js';
 import {
   createRequest,
-  RequestPool,
   type PendingRequest,
   type RequestOwner,
   type SentRequest,
@@ -54,7 +53,6 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private readonly sessions: Sessions;
   private readonly abandonedOpening: AbandonedOpening;
   private readonly queues = new RequestQueues();
-  private readonly pool = new RequestPool(this);
   private readonly seen = new SeenRevision();
   /** Holds every request that is not completed, by its deadline. */
   private readonly deadlines: TimerQueue<PendingRequest>;
@@ -220,11 +218,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * 2^31-1). The arguments have been checked: what is wrong with them is an answer of the node.
    */
   submit(request: EngineRequest, timeoutMs: number, done: EngineDone): void {
-    const told = this.beginCall(request, done);
-    this.accept(this.pool.take(this.seen.bounding(request), this.nowMs(), timeoutMs, told));
+    this.submitCancellable(request, timeoutMs, done);
   }
 
-  /** As `submit`, for a caller who may give up: what it gets stands for this request for ever. */
+  /** Like `submit`, and returns a handle that cancels the request. */
   submitCancellable(
     request: EngineRequest,
     timeoutMs: number,
@@ -459,7 +456,6 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.seen.heard(answer);
     this.sessions.heard(request, answer);
     this.complete(request, 'judged', answer);
-    this.pool.giveBack(request);
   }
 
   onLateAnswer(answer: EngineResult | ErrorAnswer): void {

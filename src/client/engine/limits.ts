@@ -46,9 +46,6 @@ export const idleLinesMax = 1_000;
 /** Sessions that may have writes waiting besides the current one. */
 export const retiredSessionsMax = 8;
 
-/** Records of answered requests that are kept for the next ones. */
-export const pooledRequestsMax = 1_024;
-
 /** Times end in Ms and are milliseconds. Every field is an integer 1 .. 2^31-1. */
 export interface ClientLimits {
   /** Requests waiting or under way. More are refused with OVERLOADED. Default 100,000. */

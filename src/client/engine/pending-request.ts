@@ -3,7 +3,7 @@
 //   queued   waits for a session or a connection
 //   delayed  backs off after a refusal
 //   sent     belongs to a connection, which has it in its next message or has sent it
-//   done     completed, exactly once; a record of the pool may then get another request
+//   done     completed, exactly once
 // Readers see a union of the four; below it is one record with a tag, and every change is a method here that
 // asserts where it may come from. The copies decide between the outcomes `none` and `unknown`: their number
 // must never be lower than that of the copies that may still take effect, so it is counted here and nowhere
@@ -12,7 +12,6 @@
 import { assert } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
 import type { ErrorAnswer } from '../../wire/clients/answers.js';
-import { pooledRequestsMax } from './limits.js';
 import {
   requestRule,
   type EngineDone,
@@ -112,7 +111,7 @@ export interface RequestFacts extends Timed {
   /** Any but done -> done. */
   finish(): void;
 
-  /** Gives up waiting. Without effect once completed. `cause` becomes the error's. Never of the pool. */
+  /** Gives up waiting. Without effect once completed. `cause` becomes the error's. */
   cancel(cause?: unknown): void;
 }
 
@@ -141,7 +140,7 @@ export interface DoneRequest extends RequestFacts {
 
 export type PendingRequest = QueuedRequest | DelayedRequest | SentRequest | DoneRequest;
 
-/** A request that is queued, in a record of its own for ever: it may be cancelled at any time. */
+/** Creates a request in the state `queued`. */
 export function createRequest(
   owner: RequestOwner,
   request: EngineRequest,
@@ -149,43 +148,7 @@ export function createRequest(
   timeoutMs: number,
   done: EngineDone,
 ): PendingRequest {
-  return new RequestRecord(owner, false).begin(request, nowMs, timeoutMs, done);
-}
-
-/**
- * Records that serve one request after the other. Whatever still knew a record of the request before would
- * reach the next one, so these are never given to a caller, and only an answer brings one back: what was
- * given up may still have a place in an outbox, or in a list that is being walked.
- */
-export class RequestPool {
-  private readonly owner: RequestOwner;
-  /** At most `pooledRequestsMax`. */
-  private readonly free: RequestRecord[] = [];
-
-  constructor(owner: RequestOwner) {
-    this.owner = owner;
-  }
-
-  /** A request that is queued, and that nobody can cancel. */
-  take(request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineDone): PendingRequest {
-    const record = this.free.pop() ?? new RequestRecord(this.owner, true);
-    return record.begin(request, nowMs, timeoutMs, done);
-  }
-
-  /** The request was answered, and its caller told. One that is not of the pool is left alone. */
-  giveBack(request: RequestFacts): void {
-    const record = request as RequestRecord;
-    if (!record.isPooled || this.free.length >= pooledRequestsMax) return;
-    record.empty();
-    this.free.push(record);
-  }
-}
-
-/** What a record has in place of a request and of its caller. */
-const noRequest: EngineRequest = { kind: 'status' };
-
-function noCaller(): void {
-  assert(false, 'a record without a request was completed');
+  return new RequestRecord(owner, request, nowMs, timeoutMs, done) as PendingRequest;
 }
 
 /**
@@ -197,19 +160,19 @@ function isDead(answer: ErrorAnswer): boolean {
 }
 
 class RequestRecord implements RequestFacts {
-  state: PendingRequest['state'] = 'done';
-  request: EngineRequest = noRequest;
-  rule: RequestRule<EngineRequest> = requestRule(noRequest);
-  isWrite = false;
-  readFrom: ReadFrom = 'leader';
-  readsNewest = false;
-  readsRecent = false;
-  bytes = 0;
-  done: EngineDone = noCaller;
-  submittedAtMs = 0;
-  timeoutMs = 0;
+  state: PendingRequest['state'] = 'queued';
+  readonly request: EngineRequest;
+  readonly rule: RequestRule<EngineRequest>;
+  readonly isWrite: boolean;
+  readonly readFrom: ReadFrom;
+  readonly readsNewest: boolean;
+  readonly readsRecent: boolean;
+  readonly bytes: number;
+  readonly done: EngineDone;
+  readonly submittedAtMs: number;
+  readonly timeoutMs: number;
   /** The caller's deadline. */
-  atMs = 0;
+  atMs: number;
   heapIndex = -1;
   ticket = 0;
   connection: RequestCarrier | undefined = undefined;
@@ -225,19 +188,17 @@ class RequestRecord implements RequestFacts {
   private isRefused = false;
   private copiesOpen = 0;
   private retryAlarm: Alarm | undefined = undefined;
-  readonly isPooled: boolean;
   private readonly owner: RequestOwner;
 
-  constructor(owner: RequestOwner, isPooled: boolean) {
-    this.owner = owner;
-    this.isPooled = isPooled;
-  }
-
-  /** A record without a request gets one, which is queued. */
-  begin(request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineDone): PendingRequest {
-    assert(this.request === noRequest, 'a record got a request while it had another');
+  constructor(
+    owner: RequestOwner,
+    request: EngineRequest,
+    nowMs: number,
+    timeoutMs: number,
+    done: EngineDone,
+  ) {
     const rule = requestRule(request);
-    this.state = 'queued';
+    this.owner = owner;
     this.request = request;
     this.rule = rule;
     this.isWrite = rule.lane === 'write';
@@ -249,25 +210,6 @@ class RequestRecord implements RequestFacts {
     this.submittedAtMs = nowMs;
     this.timeoutMs = timeoutMs;
     this.atMs = nowMs + timeoutMs;
-    return this as PendingRequest;
-  }
-
-  /** Done: forgets its request, and all that became of it. */
-  empty(): void {
-    this.expect('done', 'emptied');
-    assert(this.heapIndex < 0 && this.retryAlarm?.isSet !== true, 'a record was emptied before its timers');
-    this.request = noRequest;
-    this.done = noCaller;
-    this.ticket = 0;
-    this.requestId = 0;
-    this.hasLeft = false;
-    this.sentAtMs = 0;
-    this.refusals = 0;
-    this.cause = undefined;
-    this.avoid = undefined;
-    this.isRefused = false;
-    this.copiesOpen = 0;
-    this.retryAlarm = undefined;
   }
 
   get lane(): Lane {
@@ -385,7 +327,6 @@ class RequestRecord implements RequestFacts {
   }
 
   cancel(cause?: unknown): void {
-    assert(!this.isPooled, 'a record of the pool was given to a caller');
     this.owner.onCancel(this as PendingRequest, cause);
   }
 
