@@ -80,6 +80,8 @@ const entryPoints = [
   'src/client/index.ts',
   'src/server/index.ts',
   'src/sim/index.ts',
+  // Inlined into the chaos report and run by the browser.
+  'src/chaos/report/timeline.js',
   'src/cli/main.ts',
   'src/cli/children/watchdog-process.ts',
 ];

@@ -7,46 +7,7 @@ import type { HistoryOperation } from '../../sim/history/file.js';
 import { faultKinds } from '../plan.js';
 import { shortLabels } from './labels.js';
 import { finalClient, type ChaosEvidence } from '../run.js';
-
-export interface TimelineData {
-  /** Milliseconds from the start of the load to the end of the run. */
-  readonly endMs: number;
-  readonly loadEndMs: number;
-  readonly clients: readonly string[];
-  /** Without what all of them begin with. */
-  readonly keys: readonly string[];
-  readonly nodes: readonly string[];
-  /** Beside the drawing. */
-  readonly nodeLabels: readonly string[];
-  /**
-   * Base64 of unsigned LEB128 numbers: for each client how many operations, then for each of them
-   * microseconds since the call before it, microseconds it took, flags (kind, status * 8, 64 if it is part of
-   * the proof), and the number of its key.
-   */
-  readonly operations: string;
-  /** 1: all of the successful operations are there. Otherwise one in so many. */
-  readonly oneIn: number;
-  /** The same of all others, those that failed and those of unknown outcome. */
-  readonly othersOneIn: number;
-  readonly faults: readonly TimelineFault[];
-  /** Node, condition, term, from and to in milliseconds. */
-  readonly phases: readonly (readonly [
-    node: number,
-    condition: string,
-    term: number,
-    from: number,
-    to: number,
-  ])[];
-}
-
-export interface TimelineFault {
-  readonly id: number;
-  readonly kind: string;
-  readonly group: string;
-  readonly words: string;
-  readonly from: number;
-  readonly to: number;
-}
+import type { TimelineData } from './timeline-format.js';
 
 export const operationKinds = ['get', 'put', 'delete', 'cas', 'txn'] as const;
 const operationStatuses = ['ok', 'fail', 'unknown'] as const;

@@ -2,6 +2,7 @@
 // verdict in words, then the figures, what is wrong if anything is, the timeline, the charts, every check and
 // every fault. Must load nothing from anywhere, and take every text that came from outside through html.ts.
 
+import { readFileSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
 import { figuresOf, type ChaosFigures } from './figures.js';
 import { counted, duration, grouped, moment } from '../words.js';
@@ -9,9 +10,9 @@ import { escapeHtml, scriptJson } from './html.js';
 import type { FaultRecord } from '../faults/injector.js';
 import { faultKinds } from '../plan.js';
 import { renderCharts } from './charts.js';
-import { leftOutWords, timelineData, type TimelineData } from './data.js';
+import { leftOutWords, timelineData } from './data.js';
 import { renderProofs } from './proof.js';
-import { reportScript } from './script.js';
+import type { TimelineData } from './timeline-format.js';
 import { reportStyle } from './style.js';
 import { renderTested } from './tested.js';
 import type { ChaosEvidence } from '../run.js';
@@ -45,7 +46,7 @@ ${renderFaults(evidence, figures)}
 ${renderAgain(evidence)}
 </main>
 <script type="application/json" id="timeline-data">${scriptJson(data)}</script>
-<script>${reportScript}</script>
+<script type="module">${readFileSync(new URL('timeline.js', import.meta.url), 'utf8')}</script>
 </body></html>
 `;
 }
