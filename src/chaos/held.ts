@@ -2,6 +2,7 @@
 // know then, and nothing written under the lock by anybody whose time was over. Pure.
 
 import { assertNever } from '../base/assert.js';
+import { findEarlyLosses, findStaleWrites } from '../sim/checkers/clients/locks.js';
 import type { HistoryOutcome } from '../sim/history/file.js';
 
 /** Times are nanoseconds since the run began. */
@@ -50,17 +51,21 @@ export function judgeHeld(records: readonly HeldRecord[]): HeldFacts {
   const problems: string[] = [];
   const held = records.filter((record): record is Held => record.kind === 'held');
   const inOrder = [...held].sort((a, b) => a.token - b.token);
-  for (const [at, { c, token, from }] of inOrder.entries()) {
-    const before = inOrder[at - 1];
-    if (before === undefined || before.until <= from) continue;
-    const ms = Math.ceil((before.until - from) / 1e6);
-    problems.push(`${c} had the lock under token ${token} while ${before.c} had it for ${ms} ms more`);
+  const handovers = inOrder.flatMap((previous, at) => {
+    const next = inOrder[at + 1];
+    return next === undefined ? [] : [{ previous, next, validUntilNs: previous.until, lostAtNs: next.from }];
+  });
+  for (const { previous, next, earlyMs } of findEarlyLosses(handovers)) {
+    problems.push(
+      `${next.c} had the lock under token ${next.token} while ${previous.c} had it for ${earlyMs} ms more`,
+    );
   }
   const writes = records.filter((record): record is Write => record.kind === 'write');
-  const done = writes.filter(({ rev }) => rev !== undefined).sort((a, b) => (a.rev ?? 0) - (b.rev ?? 0));
-  for (const [at, { c, token, rev }] of done.entries()) {
-    const newer = done[at - 1]?.token ?? 0;
-    if (newer > token) problems.push(`${c} wrote revision ${rev} under token ${token}, after ${newer}`);
+  const done = writes.flatMap(({ c, token, rev }) =>
+    rev === undefined ? [] : [{ c, token, revision: rev }],
+  );
+  for (const { c, token, revision, holder } of findStaleWrites(done)) {
+    problems.push(`${c} wrote revision ${revision} under token ${token}, after ${holder}`);
   }
   const refused = writes.filter(({ out }) => out === 'fail').length;
   const terms = held.filter(({ isElected }) => isElected).length;

@@ -1,16 +1,16 @@
-// Leases and the locks that hang on them, against the store's own history: no lock was taken from a holder
-// who could still take his lease for alive, and nothing was written under its guard by anybody but its
-// holder.
+// Checks lease-backed locks against the store's complete history, by the rules in `locks.ts`: no holder loses
+// its lock before its lease expires by its own clock, and only the current holder's guarded writes are applied.
 
+import { findEarlyLosses, findStaleWrites, type FencedWrite } from './locks.js';
 import type { VersionFact } from './timeline.js';
 import { Timeline } from './timeline.js';
 import type { Violations } from '../violations.js';
 import { leaseKeys, type Holding } from '../../workloads/leaseholder.js';
 
 /**
- * `facts`: the complete history of the store, by ascending revision. `appliedUs`: when each revision was
- * first applied anywhere. Returns how many writes without a guard came too late: that they can is why there
- * are guards.
+ * `facts` is the complete history of the store, by ascending revision. `appliedUs` is when each revision was
+ * first applied on any node. Returns the number of unguarded writes by a former holder. Those are legal, and
+ * show that the run reached the case that guards exist for.
  */
 export function checkLeases(
   holdings: readonly Holding[],
@@ -22,21 +22,23 @@ export function checkLeases(
   const byToken = new Map(holdings.map((holding) => [holding.token, holding]));
   const holderAt = (revision: number): number | undefined =>
     timeline.at(leaseKeys.lock, revision)?.createRevision;
-  let late = 0;
-  for (const { key, revision, deleted, value } of facts) {
-    if (key === leaseKeys.lock && deleted) {
-      const holding = byToken.get(holderAt(revision - 1) ?? 0);
-      const endedUs = appliedUs.get(revision) ?? Infinity;
-      if (holding === undefined || endedUs >= holding.aliveUntilUs) continue;
-      const earlyMs = Math.ceil((holding.aliveUntilUs - endedUs) / 1_000);
-      const words = `lost the lock of token ${holding.token} ${earlyMs} ms before his lease was over for him`;
-      violations.add('leaseEndedEarly', holding.name, words);
-    } else if (key === leaseKeys.guarded && String(holderAt(revision)) !== value) {
-      const words = `revision ${revision} was written under token ${value}, while ${holderAt(revision)} held`;
-      violations.add('guardPassed', 'cluster', words);
-    } else if (key === leaseKeys.unguarded && String(holderAt(revision)) !== value) {
-      late++;
-    }
+  const writesTo = (wanted: string): FencedWrite[] =>
+    facts
+      .filter(({ key }) => key === wanted)
+      .map(({ revision, value }) => ({ revision, token: Number(value) }));
+  const tenures = facts.flatMap(({ key, revision, deleted }) => {
+    const holding = key === leaseKeys.lock && deleted ? byToken.get(holderAt(revision - 1) ?? 0) : undefined;
+    if (holding === undefined) return [];
+    const lostAtNs = (appliedUs.get(revision) ?? Infinity) * 1_000;
+    return [{ holding, validUntilNs: holding.aliveUntilUs * 1_000, lostAtNs }];
+  });
+  for (const { holding, earlyMs } of findEarlyLosses(tenures)) {
+    const message = `lost the lock with token ${holding.token} ${earlyMs} ms before its lease expired by its own clock`;
+    violations.add('leaseEndedEarly', holding.name, message);
   }
-  return late;
+  for (const { revision, token, holder } of findStaleWrites(writesTo(leaseKeys.guarded), holderAt)) {
+    const message = `revision ${revision} was written with token ${token} while the lock's token was ${holder ?? 'none'}`;
+    violations.add('guardPassed', 'cluster', message);
+  }
+  return findStaleWrites(writesTo(leaseKeys.unguarded), holderAt).length;
 }

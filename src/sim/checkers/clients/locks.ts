@@ -1,0 +1,44 @@
+// The two safety rules of a lock, shared by the simulator and by chaos runs: mutual exclusion and fencing.
+// The simulator supplies exact facts from the store's history, and a chaos run what its clients observed.
+
+/** One acquisition of a lock. Both times are on the same clock. */
+export interface Tenure {
+  /** The holder was entitled to rely on the lock until this time. */
+  readonly validUntilNs: number;
+  /** The earliest time at which the cluster is known to have taken the lock away. `Infinity` if it never did. */
+  readonly lostAtNs: number;
+}
+
+/** Mutual exclusion: returns the tenures that ended while the holder could still rely on the lock. */
+export function findEarlyLosses<T extends Tenure>(
+  tenures: readonly T[],
+): (T & { readonly earlyMs: number })[] {
+  return tenures
+    .filter(({ validUntilNs, lostAtNs }) => lostAtNs < validUntilNs)
+    .map((tenure) => ({ ...tenure, earlyMs: Math.ceil((tenure.validUntilNs - tenure.lostAtNs) / 1e6) }));
+}
+
+/** An applied write, with the fencing token under which it was sent. */
+export interface FencedWrite {
+  readonly revision: number;
+  readonly token: number;
+}
+
+/**
+ * Fencing: returns the writes that were applied while their token did not hold the lock, in revision order.
+ * `holderAt` gives the token that held the lock at a revision. Without it, the holder is taken to be the highest
+ * token that has written so far, since tokens only increase.
+ */
+export function findStaleWrites<T extends FencedWrite>(
+  writes: readonly T[],
+  holderAt?: (revision: number) => number | undefined,
+): (T & { readonly holder: number | undefined })[] {
+  let highest = 0;
+  return writes
+    .toSorted((a, b) => a.revision - b.revision)
+    .flatMap((write) => {
+      highest = Math.max(highest, write.token);
+      const holder = holderAt === undefined ? highest : holderAt(write.revision);
+      return holder === write.token ? [] : [{ ...write, holder }];
+    });
+}
