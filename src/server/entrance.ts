@@ -82,7 +82,7 @@ export class Entrance {
   get trouble(): string {
     const own = this.certificates?.trouble ?? '';
     if (own !== '' || !this.isOpen) return own;
-    return `whoever reaches ${this.options.listen} reads and writes: clients show no certificate`;
+    return `client authentication is off: anyone who can reach ${this.options.listen} has full access`;
   }
 
   /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */

@@ -42,6 +42,8 @@ export function isLoopback(address: string): boolean {
 /** Throws `CONFIG` for a non-loopback address without TLS, unless `isInsecure` is set. */
 export function checkExposure(listen: string, hasTls: boolean, isInsecure: boolean): void {
   if (hasTls || isInsecure || isLoopback(listen)) return;
-  const fact = `${listen} can be reached from other machines, and without TLS whoever does reads and writes`;
-  throw new KvorumError('CONFIG', `${fact}: set up certificates (docs/security.md), or say --insecure`);
+  throw new KvorumError(
+    'CONFIG',
+    `${listen} can be reached from other machines, and without TLS anyone who reaches it has full access: set up certificates (docs/security.md), or pass --insecure`,
+  );
 }

@@ -30,13 +30,15 @@ export function makeJoinToken(dataDirectory: string, lifeMs: number = tokenLife.
   if (lifeMs > tokenLife.maxMs) {
     throw new KvorumError(
       'INVALID_ARGUMENT',
-      'a token is good for 7 days at most: make it when it is needed',
+      'a token can be valid for 7 days at most: create it closer to when it is needed',
     );
   }
   const record = readFormationRecord(new NodeDisk(dataDirectory));
   if (record === undefined) {
-    const fact = `${dataDirectory} is not the data folder of a member of a cluster`;
-    throw new KvorumError('CONFIG', `${fact}: give that of a node that runs on this machine`);
+    throw new KvorumError(
+      'CONFIG',
+      `${dataDirectory} is not the data directory of a cluster member: pass the directory of a node that runs on this machine`,
+    );
   }
   return makeToken(record.secret, systemClock, systemEntropy, lifeMs);
 }

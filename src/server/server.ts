@@ -379,7 +379,10 @@ async function giveUpFolder({ stores, disk, lock }: Folder, report: Report<NodeE
 
 function findMember({ nodeId, cluster }: ServerOptions): Member {
   if (!isNodeId(nodeId)) {
-    throw new KvorumError('CONFIG', `${JSON.stringify(nodeId)} is no node id: it must be ${nodeIdRule}`);
+    throw new KvorumError(
+      'CONFIG',
+      `${JSON.stringify(nodeId)} is not a valid node id: it must be ${nodeIdRule}`,
+    );
   }
   const own = cluster.members.find((member) => member.nodeId === nodeId);
   if (own !== undefined) return own;

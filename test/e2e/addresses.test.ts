@@ -165,7 +165,7 @@ test('a file that cannot be taken changes nothing, and says why', async () => {
   cluster.seats.push({ id: 'n2', address: 'localhost:1' });
   cluster.write();
   await cluster.reload(seat, 'clusterFileRefused');
-  expect(seat.command?.stderr()).toContain('may only move members');
+  expect(seat.command?.stderr()).toContain('can only change member addresses');
   cluster.seats.pop();
   cluster.write({ limits: { streamsMax: 7 } });
   await cluster.reload(seat, 'settingsNeedRestart');

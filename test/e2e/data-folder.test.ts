@@ -45,7 +45,7 @@ test.each(['000', '077'])('under umask %s nobody else may read what a node store
   const start = (): ReturnType<typeof startProgram> =>
     startProgram('/bin/sh', ['-c', run, process.execPath, commandPath, file, data]);
   const first = start();
-  await untilSays(first, /this node leads/);
+  await untilSays(first, /this node is the leader/);
   const client = await connectTo([endpoint]);
   await client.put('secret', 'value');
   expect(await until(() => modesBelow(data), 'a look at all of it')).toEqual(closed);
@@ -58,10 +58,10 @@ test.each(['000', '077'])('under umask %s nobody else may read what a node store
   }
   chmodSync(data, 0o755);
   const second = start();
-  await untilSays(second, /this node leads/);
+  await untilSays(second, /this node is the leader/);
   expect(await until(() => modesBelow(data), 'a look at all of it')).toEqual(closed);
   expect(second.stderr()).toContain('"event":"folderNarrowed"');
-  expect(second.stderr()).toContain('open to other accounts (mode 0755)');
+  expect(second.stderr()).toContain('accessible to other accounts (mode 0755)');
 });
 
 test.each(['..', '../n1', '-n1'])('start --node=%s is refused with the rule', async (id) => {

@@ -65,7 +65,7 @@ test.each([40, 60, loadingFilesMin - 1])('a limit of %i is refused in words', as
 test('a storm of clients beyond a low limit is refused, and harms nobody', async () => {
   const { node, port } = await startWithin(loadingFilesMin);
   await untilSays(node, /listens on/);
-  const planned = /at most (\d+) clients at once: of 128 files/;
+  const planned = /at most (\d+) clients at once .*; the file descriptor limit is 128\b/;
   await untilSays(node, planned);
   const said = planned.exec(node.stderr());
   const clientsMax = Number(said?.[1]);

@@ -107,7 +107,7 @@ test.skipIf(process.platform === 'win32')(
     // Somebody looks at last: nothing was lost, for there was room in the buffer.
     let text = '';
     await until(
-      () => (text += pipe.read()).includes('this node leads'),
+      () => (text += pipe.read()).includes('this node is the leader'),
       'the lines that waited',
       () => text,
     );
@@ -139,7 +139,7 @@ test('whoever reads the log late learns why the node ended', async () => {
   const folder = temporaryFolder();
   const node = await oneNode(folder);
   const first = startCommand(node.flags);
-  await untilSays(first, /this node leads/);
+  await untilSays(first, /this node is the leader/);
   const client = await connectTo([node.endpoint]);
   for (let i = 0; i < 10; i++) await client.put(`k/${i}`, 'v'.repeat(10_000));
   first.child.kill('SIGTERM');
@@ -167,7 +167,7 @@ test('whoever reads the log late learns why the node ended', async () => {
 test('strangers do not fill the log', async () => {
   const node = await oneNode(temporaryFolder());
   const command = startCommand([...node.flags, '--log-level', 'info']);
-  await untilSays(command, /this node leads/);
+  await untilSays(command, /this node is the leader/);
   const before = command.stderr().length;
   const startedAt = performance.now();
   const junk = [

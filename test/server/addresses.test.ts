@@ -56,7 +56,7 @@ describe('where members are', () => {
   test('a list of others moves nobody', () => {
     const view = new ClusterView('n1', at(1));
     const others = [...at(2), { nodeId: 'n3', address: 'n3:2' }];
-    expect(() => view.move(others)).toThrow(/n1, n2, n3, this node was started with n1, n2/);
+    expect(() => view.move(others)).toThrow(/n1, n2, n3, but this node was started with n1, n2/);
     expect(() => view.move(at(2).slice(1))).toThrow(KvorumError);
     expect(view.addressOf('n1')).toBe('n1:1');
   });

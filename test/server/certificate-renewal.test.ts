@@ -117,7 +117,7 @@ describe('a renewal', () => {
 
   test.each([
     ['lacks the extended key usage clientAuth', makeNode('n1', root, { extensions: [usage('server')] })],
-    ['is that of kvorum://shop/user/orders', makeUser('orders', root)],
+    ['belongs to kvorum://shop/user/orders', makeUser('orders', root)],
   ])('is not loaded if it %s', (cause, { pem, keyPem }) => {
     const tls = secretOf([root], n1);
     const { own, used, pollAt } = watch(tls);

@@ -33,17 +33,17 @@ describe('a damaged disk in a cluster', () => {
     ['store', 'storeOpen', 4],
   ] as const)('is replaced with what the others have: the %s', (what, kind, seed) => {
     const { said } = run(planOfThree(seed, [damage(kind, 4_000, 1), damage(kind, 8_000, 1, 0.6)]));
-    expect(said(`this member recovers: the ${what}`)).toBe(2);
-    expect(said('all members were heard')).toBe(2);
-    expect(said('it votes from now on')).toBeGreaterThan(0);
+    expect(said(`recovering from corruption: the ${what}`)).toBe(2);
+    expect(said('all required members responded')).toBe(2);
+    expect(said('repair complete')).toBeGreaterThan(0);
   });
 
   it('waits while another member is away', () => {
     const away = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
     const crash: Fault = { kind: 'crash', atMs: 3_900, node: 2, downMs: 4_000, ...away };
     const { said } = run(planOfThree(5, [crash, damage('storeOpen', 4_000, 1)]));
-    expect(said('this member recovers')).toBe(1);
-    expect(said('all members were heard')).toBe(1);
+    expect(said('recovering from corruption')).toBe(1);
+    expect(said('all required members responded')).toBe(1);
   });
 });
 
@@ -54,6 +54,6 @@ describe('a member that was away', () => {
       return { kind: 'crash', atMs: 1_500 + 3_500 * node, node, downMs: 2_500, ...away };
     });
     const { said } = run(planOfThree(6, crashes));
-    expect(said('the snapshot is installed')).toBeGreaterThan(0);
+    expect(said('snapshot installed')).toBeGreaterThan(0);
   });
 });

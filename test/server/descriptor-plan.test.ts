@@ -46,7 +46,7 @@ describe('descriptors', () => {
     expect(() => plan(60)).toThrow(
       expect.objectContaining({
         code: 'CONFIG',
-        message: expect.stringMatching(/60 files and sockets.*at least \d+.*ulimit -n \d+/) as string,
+        message: expect.stringMatching(/limit is 60,.*at least \d+.*ulimit -n \d+/) as string,
       }),
     );
   });

@@ -60,7 +60,7 @@ describe('the log', () => {
     expect(lines).toEqual([
       [
         'warn',
-        'node n2 has lost what it acknowledged: its disk was damaged; it is supplied anew',
+        'node n2 lost acknowledged entries to disk corruption; they will be replicated to it again',
         { event: 'peerReset', peer: 'n2' },
       ],
       ['info', 'no leader', { event: 'leaderChanged', leaderId: null, term: 7 }],
@@ -79,9 +79,11 @@ describe('the log', () => {
       log.write({ kind: 'roundTripLong', peer, roundTripMs, electionTimeoutMsMin: 1_000 });
     }
     const [settable, beyond] = lines.map(([, text]) => text);
-    expect(settable).toMatch(`set that to ${electionTimeoutMsMax.max / 2} and its maximum to twice as much`);
-    expect(beyond).toMatch('too long for a distance');
-    expect(beyond).not.toMatch('set that');
+    expect(settable).toMatch(
+      `set it to ${electionTimeoutMsMax.max / 2} and raft.electionTimeoutMsMax to twice that`,
+    );
+    expect(beyond).toMatch('too high for network latency');
+    expect(beyond).not.toMatch('set it to');
   });
 
   test('sums up what comes again from one source, at the end of ten seconds', () => {
@@ -90,7 +92,7 @@ describe('the log', () => {
       log.write({ kind: 'snapshotSendBegun', peer, sendingId });
     for (let i = 0; i < 12_346; i++) begun('n2', i);
     begun('n3', 0);
-    const first = ['a snapshot is sent to node n2', 'a snapshot is sent to node n3'];
+    const first = ['sending a snapshot to node n2', 'sending a snapshot to node n3'];
     expect(lines.map(([, text]) => text)).toEqual(first);
     time.run(9_999);
     begun('n2', 7);
@@ -99,12 +101,12 @@ describe('the log', () => {
     expect(lines.slice(2)).toEqual([
       [
         'info',
-        'a snapshot is sent to node n2; 12,346 more like this in the last 10 s',
+        'sending a snapshot to node n2; 12,346 more like this in the last 10 s',
         { event: 'snapshotSendBegun', peer: 'n2', sendingId: 7, omitted: 12_346 },
       ],
     ]);
     begun('n2', 8);
-    expect(lines.at(-1)?.[1]).toBe('a snapshot is sent to node n2');
+    expect(lines.at(-1)?.[1]).toBe('sending a snapshot to node n2');
     time.run(60_000);
     expect(lines).toHaveLength(4);
   });
@@ -132,8 +134,8 @@ describe('the log', () => {
     log.close();
     log.close();
     expect(lines.map(([, text]) => text)).toEqual([
-      'a snapshot is sent to node n2',
-      'a snapshot is sent to node n2; 2 more like this in the last 10 s',
+      'sending a snapshot to node n2',
+      'sending a snapshot to node n2; 2 more like this in the last 10 s',
     ]);
     time.run(60_000);
     expect(lines).toHaveLength(2);

@@ -106,7 +106,7 @@ describe('first start', () => {
       const step = forming('n2').told('n3', told);
       expect(step).toMatchObject({ kind: 'stop', error: { code: 'FORMAT' } });
       const words =
-        'node n2 knows format levels up to 1, the store of node n3 is of level 2: upgrade node n2';
+        'node n2 supports format levels up to 1, but the store of node n3 is at level 2: upgrade node n2';
       expect(step.kind === 'stop' && step.error.message).toBe(words);
     }
   });
@@ -114,7 +114,7 @@ describe('first start', () => {
   test('who knows no level at all is not heard of', () => {
     const refusal = refusePeer(own('n1'), undefined, hello('n2', { formatLevelMax: 0 }));
     expect(refusal).toMatchObject({ code: 'FORMAT' });
-    expect(refusal?.message).toContain('node n2 knows format levels up to 0');
+    expect(refusal?.message).toContain('node n2 supports format levels up to 0');
     expect(refusePeer(own('n1'), undefined, hello('n2', { formatLevelMax: 1 }))).toBeUndefined();
   });
 
@@ -178,7 +178,8 @@ describe('format levels', () => {
     expect(refusal).toEqual({
       kind: 'refusal',
       code: 'FORMAT',
-      message: 'node n2 knows format levels up to 2, the store of node n1 is of level 3: upgrade node n2',
+      message:
+        'node n2 supports format levels up to 2, but the store of node n1 is at level 3: upgrade node n2',
     });
   });
 
@@ -208,7 +209,7 @@ describe('identity', () => {
       'PROTOCOL',
       /^node n2 speaks protocol versions 1 \.\. 2, node n1 \d+ \.\. \d+; upgrade node n2$/,
     ],
-    ['the own name', formation, hello('n1'), 'IDENTITY', /two nodes call themselves n1/],
+    ['the own name', formation, hello('n1'), 'IDENTITY', /two nodes have the id n1/],
     ['a stranger', formation, hello('n9'), 'noMember', /not a member/],
     ['an empty stranger', formation, hello('n9'), 'noMember', /not a member/],
     [
@@ -262,7 +263,7 @@ describe('identity', () => {
   test('a node left out of the formation says so', () => {
     const told = { nodeId: 'n2', formatLevel: 1 };
     const left = refuseFormation({ ...own('n1'), nodeId: 'n4' }, formation, told);
-    expect(left?.message).toMatch(/formed without node n4/);
+    expect(left?.message).toMatch(/bootstrapped without node n4/);
     expect(refuseFormation(own('n1'), formation, told)).toBeUndefined();
   });
 });

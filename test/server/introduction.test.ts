@@ -60,19 +60,19 @@ test('who changes what is said, or has another secret, proves nothing', () => {
   expect(isProved(request, other)).toBe(false);
   const forged = sealFor(request, other, entropy)(membership);
   expect(() => introduction.open(forged)).toThrow(
-    /does not prove that it is of the cluster that the token is for/,
+    /could not prove that it belongs to the cluster that issued the token/,
   );
   const answer = sealFor(request, key, entropy)(membership);
   answer.sealed[20] = (answer.sealed[20] ?? 0) ^ 1;
-  expect(() => introduction.open(answer)).toThrow(/does not prove/);
+  expect(() => introduction.open(answer)).toThrow(/could not prove/);
   const weak = { ...answer, publicKey: new Uint8Array(32) };
-  expect(() => introduction.open(weak)).toThrow(/no key that anything can be kept secret with/);
+  expect(() => introduction.open(weak)).toThrow(/unusable public key/);
 });
 
 test('a token that was copied in part is told from one that is not known', () => {
   const token = makeToken(secret, clock, entropy, 1);
   for (const text of ['', token.slice(0, -1), `${token}x`, token.replace('kvorum', 'quorum')]) {
-    expect(() => readToken(text)).toThrow(/the token is not whole/);
+    expect(() => readToken(text)).toThrow(/the token is malformed or incomplete/);
   }
   expect(readToken(` ${token}\n`).key).toHaveLength(32);
 });
@@ -104,5 +104,5 @@ test('a node does not join with the log of another life', async () => {
       ask: () => expect.unreachable('the cluster is asked'),
     },
   );
-  await expect(joins).rejects.toMatchObject({ code: 'CORRUPT', message: /the log is still there/ });
+  await expect(joins).rejects.toMatchObject({ code: 'CORRUPT', message: /has a log but no cluster\.json/ });
 });

@@ -379,7 +379,7 @@ describe('a node whose software is below the level of the cluster', () => {
     const bench = new Bench(older);
     const formation = { ...bench.pair.formation, formatLevel: 2 };
     writeFormationRecord(bench.pair.world.disk, { ...bench.pair.record, formation, namesPair: true });
-    expect(() => bench.open()).toThrow(/the cluster was formed at format level 2/);
+    expect(() => bench.open()).toThrow(/the cluster was bootstrapped at format level 2/);
   });
 
   it('starts on it when its software is as new', () => {

@@ -249,7 +249,8 @@ test('software that is too old for the cluster is refused, and joins with the sa
   const world = new World();
   const request = world.introduce('d', { formatLevelMax: 4 });
   world.request(request);
-  const message = 'node d knows format levels up to 4, the cluster is at 5: upgrade its software first';
+  const message =
+    'node d supports format levels up to 4, but the cluster is at 5: upgrade its software first';
   expect(world.answers).toMatchObject([{ kind: 'error', code: 'FORMAT', message }]);
   expect(world.view.current.members).toHaveLength(3);
   // Newer than the cluster is fine.

@@ -331,7 +331,7 @@ describe('the metrics of who is let in', () => {
   ] as const)('say, as the status does, whether anyone is: at %s, clients %s', async (at, clients, open) => {
     const entrance = entranceAt(at, clients);
     expect(await textOf(entrance)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
-    expect(entrance.trouble).toMatch(open === 1 ? `whoever reaches ${at} reads and writes` : /^$/);
+    expect(entrance.trouble).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
   });
 
   it('say when the own certificate ends, and each authority', async () => {

@@ -106,7 +106,7 @@ describe('a node that joins', () => {
       now = nextMembers(now, { kind: 'remove', nodeId }, around()) as ClusterMembers;
     }
     expect(ids.size).toBe(2);
-    expect(again()).toMatch(/^CONFLICT: .* was removed .*: remove its data folder/);
+    expect(again()).toMatch(/^CONFLICT: .* was removed .*: remove its data directory/);
   });
 
   test('is not taken for who had its name before', () => {
@@ -212,7 +212,7 @@ describe('who votes', () => {
       /^INVALID_ARGUMENT: node n4 cannot replace itself/,
     );
     expect(refusalOf(three, { ...replace, by: 'n3' })).toMatch(
-      /^INVALID_ARGUMENT: node n3 votes already: .*kvorum member remove/,
+      /^INVALID_ARGUMENT: node n3 is already a voter: .*kvorum member remove/,
     );
   });
 
@@ -226,21 +226,19 @@ describe('who votes', () => {
 
   test('is not changed where no majority would be left', () => {
     const words =
-      /^CONFLICT: of 2 that vote after the change, n2 is not heard from.*remove those that are lost first/;
+      /^CONFLICT: no majority of the 2 voters after the change .*n2 is not responding.*first remove those that are lost/;
     expect(refusalOf(three, { kind: 'remove', nodeId: 'n3' }, around('n2'))).toMatch(words);
     const damaged = { ...around(), isCatchingUp: (nodeId: string) => nodeId === 'n2' };
     expect(refusalOf(three, { kind: 'remove', nodeId: 'n3' }, damaged)).toMatch(
-      /n2 gets back what its damaged disk had lost, and no majority/,
+      /no majority .*n2 is recovering from disk corruption/,
     );
     expect(rolesIn(settled(nextMembers(three, { kind: 'remove', nodeId: 'n2' }, damaged)))).toBe(
       'n1 voter, n3 voter',
     );
-    expect(refusalOf(of(member('n1')), { kind: 'remove', nodeId: 'n1' })).toMatch(
-      /n1 is the only one that votes/,
-    );
+    expect(refusalOf(of(member('n1')), { kind: 'remove', nodeId: 'n1' })).toMatch(/n1 is the only voter/);
     const seven = of(...'1234567'.split('').map((i) => member(`n${i}`)), member('n8', 'newcomer'));
     expect(refusalOf(seven, { kind: 'promote', nodeIds: ['n8'] })).toMatch(
-      /8 nodes would vote, the most is 7/,
+      /would have 8 voters and the limit is 7/,
     );
   });
 });

@@ -150,7 +150,7 @@ test('the certificate of another node is not taken, and what to do is no circle'
   const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
   // While the file is there, kvorum cert node refuses to make another one, and renew to sign this one.
   const words =
-    /node-n2.crt is that of kvorum:\/\/shop\/node\/n1, and this is node n2: .*remove this one with its key/;
+    /node-n2.crt belongs to kvorum:\/\/shop\/node\/n1, but this is node n2: .*remove the file and its key/;
   expect(() => loadTlsPolicy(tls, 'n2', Date.now(), undefined)).toThrow(words);
 });
 
@@ -166,7 +166,7 @@ test('the authorities that are trusted are told apart, for the metrics', () => {
 
 test('the log warns once each 30, 7 and 1 days before the end, the status in the last week', () => {
   const { told, own, leave } = watched();
-  const ends = (days: string): string => `the certificate of this node ends in ${days} days`;
+  const ends = (days: string): string => `the certificate of this node expires in ${days} days`;
   for (const [days, isWarned, trouble] of [
     [30.1, false, ''],
     [30, true, ''],
@@ -174,7 +174,7 @@ test('the log warns once each 30, 7 and 1 days before the end, the status in the
     [7, true, ends('7.0')],
     [1.1, false, ends('1.1')],
     [1, true, ends('1.0')],
-    [-0.1, false, 'the certificate of this node has expired: kvorum cert renew'],
+    [-0.1, false, 'the certificate of this node has expired: run kvorum cert renew'],
   ] as const) {
     leave(days);
     expect([days, told.splice(0), own.trouble]).toEqual([days, isWarned ? ['certificateEnds'] : [], trouble]);

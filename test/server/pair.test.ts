@@ -270,7 +270,9 @@ describe('a member whose history is not that of its cluster', () => {
     const bench = PairBench.fresh(1);
     writeNote(bench.world.disk, note);
     const left = bench.afterPowerCut(2);
-    expect(() => left.describe()).toThrow(/entry 8 as committed; then remove its folder wal to take .* or/);
+    expect(() => left.describe()).toThrow(
+      /entry 8 as committed; then remove its directory wal to copy .* or/,
+    );
     expect(() => left.afterPowerCut(3).describe()).toThrow(KvorumError);
     left.world.disk.removeSync('damaged.json');
     expect(left.describe()).toBe(old);

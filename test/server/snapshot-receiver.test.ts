@@ -425,7 +425,7 @@ describe('the stores refuse', () => {
     expect(stage.take()).toEqual([
       expect.stringMatching(/^refused 0 .*speaks of 5\.0, but history ends at 4\.0/),
     ]);
-    expect(stage.target.lines.join('\n')).toMatch(/error the staging store is removed/);
+    expect(stage.target.lines.join('\n')).toMatch(/error removing the corrupt snapshot staging store/);
     stage.begin();
     stage.sendAll();
     stage.expectStaged();

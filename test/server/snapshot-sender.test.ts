@@ -191,7 +191,9 @@ describe('a sending ends without success', () => {
     stage.run(10);
     expect(stage.offersTo('n2')).toBe(2);
     // However often: who looks at the log need not read it all.
-    expect(stage.source.lines.filter((line) => line.includes('is sent to node n2'))).toHaveLength(1);
+    expect(stage.source.lines.filter((line) => line.includes('sending a snapshot to node n2'))).toHaveLength(
+      1,
+    );
     // Gone during the pause: there is nothing to wait for.
     stage.answer('n2', 0, 'refused');
     stage.source.sender.linkDown('n2');

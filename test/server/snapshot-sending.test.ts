@@ -361,7 +361,9 @@ describe('a chunk that is not what was sent', () => {
       const applied = decodeApplied(record.value);
       return [{ key: appliedKey, value: encodeApplied({ ...applied, revision: applied.revision - 1 }) }];
     });
-    expect(receiver.lines.join()).toMatch(/error the staging store is removed: the snapshot of index 12/);
+    expect(receiver.lines.join()).toMatch(
+      /error removing the corrupt snapshot staging store: the snapshot of index 12/,
+    );
   });
 });
 

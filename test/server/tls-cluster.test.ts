@@ -257,8 +257,8 @@ describe('a node is not started', () => {
   const members = (address: string): object[] => [{ id: 'n1', address }];
 
   test.each([
-    ['0.0.0.0:7401', {}, 'without TLS whoever does reads and writes: set up certificates'],
-    ['n1.example:7401', {}, 'or say --insecure'],
+    ['0.0.0.0:7401', {}, 'without TLS anyone who reaches it has full access: set up certificates'],
+    ['n1.example:7401', {}, 'or pass --insecure'],
     ['127.0.0.1:7401', { name: 'shop', tls: { folder: '/nowhere' } }, 'cannot read /nowhere/ca.crt'],
   ])('at %s with %j', async (address, more, words) => {
     const cluster = parseClusterConfig({ ...more, members: members(address) }, 'test');

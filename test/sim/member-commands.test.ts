@@ -122,6 +122,6 @@ test('a transfer to a member that is down holds up no write', async () => {
   await kv.put('a', '2', { timeoutMs: 500 });
   expect(await transfer).toMatchObject({
     code: 'TIMEOUT',
-    message: expect.stringContaining('not heard from'),
+    message: expect.stringContaining('not responding'),
   });
 });

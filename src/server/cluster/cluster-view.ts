@@ -285,8 +285,10 @@ export class ClusterView {
     const members = this.listedIn(given);
     const listed = members.map((member) => member.nodeId).sort();
     if (listed.join() !== this.memberIds.join()) {
-      const lists = `it lists ${listed.join(', ')}, this node was started with ${this.memberIds.join(', ')}`;
-      throw new KvorumError('CONFIG', `${lists}: a file that is read again may only move members`);
+      throw new KvorumError(
+        'CONFIG',
+        `the cluster file lists ${listed.join(', ')}, but this node was started with ${this.memberIds.join(', ')}: a reload can only change member addresses`,
+      );
     }
     const moves: Move[] = [];
     for (const { nodeId, address } of members) {

@@ -50,7 +50,7 @@ export function readFormationRecord(disk: Disk): FormationRecord | undefined {
   if (!isRecord(json) || secret === undefined) {
     throw new KvorumError(
       'CORRUPT',
-      `${recordPath} is damaged: restore the data folder, or replace the member`,
+      `${recordPath} is corrupt: restore the data directory, or replace the member`,
     );
   }
   const { state, formation, memberId, members, admits } = json;

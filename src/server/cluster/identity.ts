@@ -50,7 +50,7 @@ export function refusePeer(
   if (hello.nodeId === own.nodeId) {
     return refuse(
       'IDENTITY',
-      `two nodes call themselves ${own.nodeId}: check --node and the addresses in the cluster file`,
+      `two nodes have the id ${own.nodeId}: check --node and the addresses in the cluster file`,
     );
   }
   if (formed === undefined) return refuseUnformed(own, hello, refuse);
@@ -58,14 +58,18 @@ export function refusePeer(
   // handshake (server/peers/peers.ts), so they pass here: this node may not know yet that they joined.
   if (hello.instanceId === undefined || view.mayJoin(hello.nodeId, hello.instanceId)) return undefined;
   if (formed.earlierIds !== undefined && view.mayBeAdmitted(hello.nodeId)) {
-    const fact = `node ${hello.nodeId} is not a member yet for node ${own.nodeId}`;
-    return refuse('IDENTITY', `${fact}: the node that was started with the backup takes it in`);
+    return refuse(
+      'IDENTITY',
+      `node ${hello.nodeId} is not a member yet according to node ${own.nodeId}: the node that restored the backup will add it`,
+    );
   }
   // Unauthenticated peers can trigger these rejections, so the messages reveal no cluster id or instance id.
   const member = formed.members.find((candidate) => candidate.nodeId === hello.nodeId);
   if (member === undefined || view.isRemoved(member.nodeId)) {
-    const fact = `node ${hello.nodeId} is not a member of the cluster of node ${own.nodeId}`;
-    return refuse('noMember', `${fact}: ${howToJoin}, or stop it`);
+    return refuse(
+      'noMember',
+      `node ${hello.nodeId} is not a member of the cluster of node ${own.nodeId}: stop it, or ${howToJoin}`,
+    );
   }
   return hello.instanceId === member.instanceId ? undefined : refuse('otherData', otherData(hello.nodeId));
 }
@@ -76,20 +80,24 @@ function refuseUnformed(
   refuse: (code: PeerRefusal['code'], message: string) => PeerRefusal,
 ): PeerRefusal | undefined {
   if (hello.formatLevelMax < formatLevels.min) {
-    const fact = `node ${hello.nodeId} knows format levels up to ${hello.formatLevelMax}`;
-    return refuse('FORMAT', `${fact}, a cluster begins at ${formatLevels.min} or above: upgrade it`);
+    return refuse(
+      'FORMAT',
+      `node ${hello.nodeId} supports format levels up to ${hello.formatLevelMax}, but a new cluster needs at least ${formatLevels.min}: upgrade it`,
+    );
   }
   if (!own.memberIds.includes(hello.nodeId)) {
-    const fact = `node ${hello.nodeId} is not in the cluster file of ${own.nodeId}`;
-    return refuse('IDENTITY', `${fact}: name it there, or stop it`);
+    return refuse(
+      'IDENTITY',
+      `node ${hello.nodeId} is not in the cluster file of ${own.nodeId}: add it to the file, or stop it`,
+    );
   }
   // The peer belongs to a cluster, whose configuration overrides the cluster files.
   if (hello.instanceId === undefined) return undefined;
   if (hello.memberIds.join() !== own.memberIds.join()) {
-    const lists =
-      `${hello.nodeId} lists ${hello.memberIds.join(', ')}; ` +
-      `${own.nodeId} lists ${own.memberIds.join(', ')}`;
-    return refuse('IDENTITY', `the cluster files differ: ${lists}: start all nodes with the same one`);
+    return refuse(
+      'IDENTITY',
+      `the cluster files differ: ${hello.nodeId} lists ${hello.memberIds.join(', ')}; ${own.nodeId} lists ${own.memberIds.join(', ')}: start all nodes with the same one`,
+    );
   }
   return undefined;
 }
@@ -122,8 +130,7 @@ export function outdatedBy(
 }
 
 function belowLevel(nodeId: NodeId, formatLevelMax: number, of: NodeId, formatLevel: number): string {
-  const fact = `node ${nodeId} knows format levels up to ${formatLevelMax}`;
-  return `${fact}, the store of node ${of} is of level ${formatLevel}: upgrade node ${nodeId}`;
+  return `node ${nodeId} supports format levels up to ${formatLevelMax}, but the store of node ${of} is at level ${formatLevel}: upgrade node ${nodeId}`;
 }
 
 /**
@@ -137,8 +144,10 @@ export function refuseFormation(
 ): KvorumError | undefined {
   const member = members.find((candidate) => candidate.nodeId === own.nodeId);
   if (member === undefined) {
-    const fact = `the cluster was formed without node ${own.nodeId}`;
-    return new KvorumError('IDENTITY', `${fact}: ${howToJoin}`);
+    return new KvorumError(
+      'IDENTITY',
+      `the cluster was bootstrapped without node ${own.nodeId}: ${howToJoin}`,
+    );
   }
   if (member.instanceId !== own.instanceId) return new KvorumError('IDENTITY', otherData(own.nodeId));
   return outdatedBy(own, peer);
@@ -167,13 +176,14 @@ export function refuseRemoved(nodeId: NodeId): PeerRefusal {
 
 /** The error that a removed node stops with. */
 export function removedError(nodeId: NodeId): KvorumError {
-  const fact = `node ${nodeId} was removed from the cluster, and its data counts for nothing any more`;
-  return new KvorumError('IDENTITY', `${fact}: remove its data folder; ${howToJoin}`);
+  return new KvorumError(
+    'IDENTITY',
+    `node ${nodeId} was removed from the cluster and its data is obsolete: remove its data directory, then, if it is still needed, ${howToJoin}`,
+  );
 }
 
-const howToJoin = 'to make a node a member, start it with --join and a token of `kvorum member token`';
+const howToJoin = 'add it by starting it with --join and a token from `kvorum member token`';
 
 function otherData(nodeId: NodeId): string {
-  const fact = `node ${nodeId} was a member with other data`;
-  return `${fact}: restore its data folder, or replace the member (kvorum start --join, with --replace)`;
+  return `node ${nodeId} was a member with other data (a different data directory): restore that directory, or replace the member (kvorum start --join, with --replace)`;
 }

@@ -182,7 +182,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
   if (!parsed.success) {
     const issue = parsed.error.issues[0];
     const field = issue === undefined || issue.path.length === 0 ? 'the file' : issue.path.join('.');
-    throw new KvorumError('CONFIG', `${source}: ${field} ${issue?.message ?? 'is no cluster file'}`);
+    throw new KvorumError('CONFIG', `${source}: ${field} ${issue?.message ?? 'is not a valid cluster file'}`);
   }
   const { members } = parsed.data;
   for (const name of ['id', 'address'] as const) {
@@ -190,9 +190,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     members.forEach((member, position) => {
       const earlier = seen.get(member[name]);
       if (earlier !== undefined) {
-        const message =
-          `${source}: members.${position}.${name}: ` +
-          `"${member[name]}" is already that of members.${earlier}`;
+        const message = `${source}: members.${position}.${name}: "${member[name]}" is already used by members.${earlier}`;
         throw new KvorumError('CONFIG', message);
       }
       seen.set(member[name], position);
@@ -249,8 +247,10 @@ function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: numb
 function tlsOf({ name, tls }: z.infer<typeof clusterFile>, source: string): TlsConfig | undefined {
   if (tls === undefined) return undefined;
   if (name === undefined) {
-    const fact = `${source}: name is missing`;
-    throw new KvorumError('CONFIG', `${fact}: with tls the cluster needs one, for its certificates`);
+    throw new KvorumError(
+      'CONFIG',
+      `${source}: name is missing: with tls the cluster needs a name for its certificates`,
+    );
   }
   const { folder = defaultFolder, clients = 'required', names = {}, ...files } = tls;
   const byHost = Object.entries(names).map(([host, path]) => [host.toLowerCase(), path] as const);

@@ -79,13 +79,10 @@ function shareOfDefaults(wishes: MemoryWishes, budgetBytes: number): number {
 function overBudget(wishes: MemoryWishes, bounds: MemoryBounds, sumBytes: number): KvorumError {
   const figure = (name: keyof MemoryBounds): string =>
     `${inWords(bounds[name])} (${wishes[name] === undefined ? 'not set' : 'set'})`;
-  const fact = `the memory budget is ${inWords(bounds.budgetBytes)}, but its parts take ${inWords(sumBytes)}`;
-  const parts =
-    `store.cacheBytesMax ${figure('cacheBytesMax')}, ` +
-    `${groupsHeld} times store.groupBytesMax ${figure('groupBytesMax')}, ` +
-    `raft.entryCacheBytesMax ${figure('entryCacheBytesMax')}`;
-  const advice = 'raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set';
-  return new KvorumError('CONFIG', `${fact}: ${parts}; ${advice}`);
+  return new KvorumError(
+    'CONFIG',
+    `the memory budget is ${inWords(bounds.budgetBytes)}, but its parts take ${inWords(sumBytes)}: store.cacheBytesMax ${figure('cacheBytesMax')}, ${groupsHeld} times store.groupBytesMax ${figure('groupBytesMax')}, raft.entryCacheBytesMax ${figure('entryCacheBytesMax')}; raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set`,
+  );
 }
 
 function inWords(bytes: number): string {

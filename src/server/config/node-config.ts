@@ -25,14 +25,14 @@ const walSettings = {
     min: 64 * kibibyte,
     max: gibibyte,
     unit: 'bytes',
-    words: 'of one file of the log, made ahead of its use',
+    words: 'size of one preallocated WAL segment',
   },
   quotaBytes: {
     default: 8 * gibibyte,
     min: 256 * kibibyte,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'bytes',
-    words: 'of log beyond which writes are refused; at least four segments',
+    words: 'log size above which writes are rejected; at least four segments',
   },
 } as const satisfies Settings;
 
@@ -42,35 +42,35 @@ const limitsSettings = {
     min: 1,
     max: requestsMax,
     unit: 'count',
-    words: 'writes received and not yet applied, in the log or not',
+    words: 'writes received and not yet applied, whether or not they are in the log',
   },
   pendingCommandBytesMax: {
     default: 64 * mebibyte,
     min: 1,
     max: 4 * gibibyte,
     unit: 'bytes',
-    words: 'of them',
+    words: 'total size of the writes received and not yet applied',
   },
   pendingReadsMax: {
     default: 65_536,
     min: 1,
     max: requestsMax,
     unit: 'count',
-    words: 'reads received and not yet answered',
+    words: 'reads awaiting a response',
   },
   clientsMax: {
     default: 10_000,
     min: 1,
     max: 1_000_000,
     unit: 'count',
-    words: 'connections of clients; fewer where `ulimit -n` leaves no room for them, as the start says',
+    words: 'client connections; lowered if `ulimit -n` is too small, as logged at startup',
   },
   addressClientsPercent: {
     default: 25,
     min: 1,
     max: 100,
     unit: 'count',
-    words: 'percent of them that may come from one address (of IPv6: /64) other than this machine',
+    words: 'percentage of client connections allowed from one remote address (or IPv6 /64)',
   },
   bufferedBytesMax: {
     default: 256 * mebibyte,
@@ -78,14 +78,14 @@ const limitsSettings = {
     max: 64 * gibibyte,
     unit: 'bytes',
     words:
-      'in memory of messages from and to all clients; beyond it the connections that hold most are closed',
+      'memory for messages to and from all clients; above it the connections with the largest buffers are closed',
   },
   connectionRequestsMax: {
     default: 32_768,
     min: 1,
     max: requestsMax,
     unit: 'count',
-    words: 'requests of one connection not yet answered',
+    words: 'requests awaiting a response on one connection',
   },
   connectionStreamsMax: {
     default: 1_000,
@@ -115,14 +115,14 @@ const storeSettings = {
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'the applied state is written to the store when this much has gathered …',
+    words: 'memtable size at which applied state is flushed to the store',
   },
   groupIntervalMs: {
     default: 2_000,
     min: 1,
     max: millisMax,
     unit: 'ms',
-    words: '… or this long after the first of it, whichever comes first',
+    words: 'longest time that applied state waits before it is flushed to the store',
   },
   cacheBytesMax: {
     default: 48 * mebibyte,
@@ -130,7 +130,7 @@ const storeSettings = {
     // The cache addresses its records by 31-bit offsets.
     max: 2 * gibibyte,
     unit: 'bytes',
-    words: 'of keys in use, and their values, kept in memory',
+    words: 'size of the in-memory cache of keys and their values',
   },
 } as const satisfies Settings;
 
@@ -140,14 +140,15 @@ const historySettings = {
     min: 60_000,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'ms',
-    words: 'history is kept for this long, by the time that the cluster counts …',
+    words: 'how long history is retained, in cluster time',
   },
   revisionsMin: {
     default: 10_000,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'count',
-    words: '… and at least so many of the newest revisions; less of both where it is most of a large store',
+    words:
+      'number of recent revisions retained regardless of age; both limits shrink if history makes up most of a large store',
   },
 } as const satisfies Settings;
 
@@ -157,21 +158,21 @@ const snapshotSettings = {
     min: 1,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'count',
-    words: 'the log is cut when it holds more entries than this …',
+    words: 'number of entries above which the log is compacted',
   },
   logBytesMax: {
     default: 256 * mebibyte,
     min: 64 * kibibyte,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'bytes',
-    words: '… or more bytes than this; half of `wal.quotaBytes` if that is less',
+    words: 'size above which the log is compacted; the default is capped at half of `wal.quotaBytes`',
   },
   chunkBytes: {
     default: 200 * kibibyte,
     min: 4 * kibibyte,
     max: mebibyte,
     unit: 'bytes',
-    words: 'of one piece of a snapshot on its way to a member',
+    words: 'size of one chunk of a snapshot transfer',
   },
 } as const satisfies Settings;
 
@@ -182,7 +183,7 @@ const memorySettings = {
     max: 8 * gibibyte,
     unit: 'bytes',
     words:
-      'of `store.cacheBytesMax`, four times `store.groupBytesMax` and `raft.entryCacheBytesMax` together',
+      'limit on the sum of `store.cacheBytesMax`, four times `store.groupBytesMax` and `raft.entryCacheBytesMax`',
   },
 } as const satisfies Settings;
 
@@ -192,14 +193,14 @@ const scrubSettings = {
     min: 0,
     max: 21 * 86_400_000,
     unit: 'ms',
-    words: 'between background scrubs, which verify all stored data; 0 turns them off',
+    words: 'time between background scrubs, which verify all stored data; 0 turns them off',
   },
   rateBytesMax: {
     default: 32 * mebibyte,
     min: 64 * kibibyte,
     max: gibibyte,
     unit: 'bytes',
-    words: 'read by a scrub each second, at most',
+    words: 'maximum bytes that a scrub reads per second',
   },
 } as const satisfies Settings;
 
@@ -222,7 +223,7 @@ const sliceMs = {
   min: 1,
   max: millisMax,
   unit: 'ms',
-  words: 'longest stretch of applying or reading before other events are looked at',
+  words: 'longest time spent applying or reading before yielding to the event loop',
 } as const satisfies Setting;
 
 export type WalConfig = ValuesOf<typeof walSettings>;

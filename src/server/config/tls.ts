@@ -82,9 +82,10 @@ export function loadTlsPolicy(
   if (credentials.chain !== undefined) {
     const identity = identityOf(credentials.chain, rules, certificate);
     if (identity.kind !== 'node' || identity.name !== nodeId) {
-      const fact = `${certificate} is that of ${uriOf(identity)}, and this is node ${nodeId}`;
-      const advice = `put its own there, or remove this one with its key and run kvorum cert node ${nodeId}`;
-      throw new KvorumError('CONFIG', `${fact}: ${advice}`);
+      throw new KvorumError(
+        'CONFIG',
+        `${certificate} belongs to ${uriOf(identity)}, but this is node ${nodeId}: install this node's certificate, or remove the file and its key and run kvorum cert node ${nodeId}`,
+      );
     }
   }
   // A node accepts connections and dials its peers with the same certificate.
@@ -126,7 +127,7 @@ function checkTaken(credentials: Credentials, path: string): void {
   try {
     createSecureContext(credentials.forTls());
   } catch (cause) {
-    throw new KvorumError('CONFIG', `${path} is not taken by OpenSSL: ${(cause as Error).message}`, {
+    throw new KvorumError('CONFIG', `${path} was rejected by OpenSSL: ${(cause as Error).message}`, {
       cause,
     });
   }
@@ -146,7 +147,7 @@ function read(path: string, field: FileField): NamedText {
     return { source: path, text: decodeText(readFileSync(path)) };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    const advice = field === 'denied' ? 'create it, even if empty' : 'kvorum cert makes it';
+    const advice = field === 'denied' ? 'create it, even if empty' : 'create it with kvorum cert';
     const missing = `there is no such file; ${advice}, or set tls.${field} in the cluster file to another name`;
     const reason = code === 'ENOENT' ? missing : message;
     throw new KvorumError('CONFIG', `cannot read ${path}: ${reason}`, { cause });

@@ -85,11 +85,11 @@ export function openFolder({ env, nodeId, name = nodeId, software }: BootOptions
   if (record !== undefined && record.memberId === undefined && isFounder === false) {
     throw new KvorumError(
       'CORRUPT',
-      'identity.json and cluster.json are not of the same node: restore the folder, or replace the member',
+      'identity.json and cluster.json belong to different nodes: restore the data directory, or replace the member',
     );
   }
   if (record !== undefined) {
-    checkKnownLevel(record.formation.formatLevel, software, 'the cluster was formed at');
+    checkKnownLevel(record.formation.formatLevel, software, 'the cluster was bootstrapped at');
   }
   const inUse = readCurrent(disk);
   // A guess would remove the other log, which may be the one that peers rely on.
@@ -110,16 +110,18 @@ export function openFolder({ env, nodeId, name = nodeId, software }: BootOptions
 function damageNoted(disk: Disk, current: Current, noted: Noted | undefined): Damage | undefined {
   if (noted?.what !== 'history') return noted;
   if (walExists(disk, current.log)) throw undecided(noted);
-  const message = `its log, of another history than that of the other members, was removed`;
+  const message = `its log had diverged from the other members and was removed`;
   return { what: 'store', name: current.store, message };
 }
 
 function undecided({ name, message }: OtherHistory): KvorumError {
-  const others = `remove its folder ${name} to take the data of the other members`;
-  const own = `or the file ${notePath} to start with its own once the other members have that again`;
-  return new KvorumError('DIVERGED', `this node stopped and stays so: ${message}; then ${others}, ${own}`, {
-    details: { diverged: 'history' satisfies Diverged },
-  });
+  return new KvorumError(
+    'DIVERGED',
+    `this node cannot start because its log has diverged: ${message}; then remove its directory ${name} to copy the other members' data, or remove the file ${notePath} to keep its own data once the other members have it again`,
+    {
+      details: { diverged: 'history' satisfies Diverged },
+    },
+  );
 }
 
 /**
@@ -197,7 +199,7 @@ export function openLog(
   if (currentTerm > termMax) {
     // Treated as corruption, so the repair adopts the highest term that the peers know.
     wal.close(() => undefined);
-    const message = `the log says that this node is in term ${currentTerm}; no term is above ${termMax}`;
+    const message = `the log records term ${currentTerm}, which is above the maximum of ${termMax}`;
     throw new KvorumError('CORRUPT', message, { details: { file: directory } });
   }
   checkLogLevels(recovered.log.recentEntries, software);
@@ -254,8 +256,8 @@ function segmentOptions(
 
 /** `file` is set if peers can repair the missing part. */
 function lost(what: string, present: string, file: string | undefined): KvorumError {
-  const message = `${what} is missing from the data folder while ${present} is there`;
-  const advice = file === undefined ? ': restore the folder, or replace the member' : '';
+  const message = `${what} is missing from the data directory although ${present} exists`;
+  const advice = file === undefined ? ': restore the data directory, or replace the member' : '';
   return new KvorumError('CORRUPT', message + advice, { details: { file } });
 }
 

@@ -101,7 +101,7 @@ export class FirstStart {
     }));
     const heard = [...this.emptyPeers.values()].map((peer) => peer.formatLevelMax);
     const formatLevel = Math.min(own.formatLevelMax, ...heard);
-    assert(formatLevel >= formatLevels.min, `no node begins at format level ${formatLevel}`);
+    assert(formatLevel >= formatLevels.min, `cannot bootstrap at format level ${formatLevel}`);
     const formation = { clusterId: this.options.drawClusterId(), members, formatLevel };
     return { kind: 'join', membership: { formation, secret: this.options.drawSecret() } };
   }

@@ -108,7 +108,8 @@ export class Installer {
     };
     const { timers } = this.options.env;
     installSnapshot(this.options, replaced, staged, (error, outcome) => {
-      if (outcome === undefined) throw error ?? new KvorumError('INTERNAL', 'an install had no outcome');
+      if (outcome === undefined)
+        throw error ?? new KvorumError('INTERNAL', 'the snapshot install returned no result');
       switch (outcome.kind) {
         case 'installed':
           this.report('snapshotInstalled', staged);
@@ -197,7 +198,7 @@ export function installSnapshot(
     const { appliedIndex, appliedTerm } = opened.stateMachine;
     assert(
       appliedIndex === index && appliedTerm === term,
-      `the store ${storeName} is the state at ${appliedIndex}, not ${index}`,
+      `the store ${storeName} has applied index ${appliedIndex}, expected ${index}`,
     );
     const close = (then: () => void): void => {
       opened.store.close((closeError) => (closeError === undefined ? then() : done(closeError, undefined)));

@@ -146,7 +146,8 @@ export class Life {
     const own = { nodeId, instanceId: folder.instanceId, incarnation, formatLevelMax, memberIds };
     removeUnusedStores(this.env, this.disk.stores, folder.current, () => {
       openPair(this.disk, folder, (error, found, current) => {
-        if (found === undefined) throw error ?? new KvorumError('INTERNAL', 'nothing was opened');
+        if (found === undefined)
+          throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
         if (this.replacements.isEnding) return;
         this.now = { kind: 'opening', current };
         this.begin(own, { ...folder, current }, found);
@@ -310,7 +311,10 @@ export class Life {
 
   private memberNow(): Recovering | Running {
     const { now } = this;
-    assert(now.kind === 'recovering' || now.kind === 'running', `no member: the node is ${now.kind}`);
+    assert(
+      now.kind === 'recovering' || now.kind === 'running',
+      `expected a member, but the lifecycle state is ${now.kind}`,
+    );
     return now;
   }
 
@@ -404,7 +408,7 @@ export class Life {
       this.replacements.begin();
       rebuildPair(this.disk, { formation, current, damage, opened, floor }, (error, pair) => {
         if (pair === undefined) {
-          if (!isNoSpace(error)) throw error ?? new KvorumError('INTERNAL', 'nothing was rebuilt');
+          if (!isNoSpace(error)) throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
           report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
           timers.set(noSpacePauseMs, () => rebuild(floor));
           this.replacements.end(() => undefined);
@@ -531,7 +535,10 @@ export class Life {
   }
 
   private runningNow(): Running {
-    assert(this.now.kind === 'running', `no replica runs: the node is ${this.now.kind}`);
+    assert(
+      this.now.kind === 'running',
+      `expected a running replica, but the lifecycle state is ${this.now.kind}`,
+    );
     return this.now;
   }
 

@@ -70,8 +70,10 @@ export async function joinCluster(
 ): Promise<void> {
   // A new member must not inherit the votes and entries of an earlier one.
   if (walExists(disk, (readCurrent(disk) ?? firstCurrent).log)) {
-    const fact = 'the log is still there, and cluster.json is not, which says whose it is';
-    throw new KvorumError('CORRUPT', `${fact}: restore that file, or remove the data folder and join again`);
+    throw new KvorumError(
+      'CORRUPT',
+      'the data directory has a log but no cluster.json: restore that file, or remove the data directory and join again',
+    );
   }
   // The name may have changed since an earlier attempt that found it taken.
   const { instanceId } = openDataFolder({ disk, entropy, nodeId: name, isFree: true });

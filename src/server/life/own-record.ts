@@ -26,7 +26,7 @@ export class OwnRecord {
 
   /** Only valid once the node belongs to a cluster. */
   get membership(): Membership {
-    return defined(this.known, 'what the folder says of the cluster');
+    return defined(this.known, 'the cluster record');
   }
 
   /** Sets the membership that is already on disk. */

@@ -110,6 +110,9 @@ function begin(
 /** The error to stop with when no peer can supply the corrupt data. */
 export function unrepairable(damage: Damage, isMember: boolean): KvorumError {
   const why = isMember ? 'the cluster has no other member' : 'this node is not a member of a cluster yet';
-  const advice = `${why} that could give the data back: restore the data folder, or replace the node`;
-  return new KvorumError('CORRUPT', `${damage.message}; ${advice}`, { details: { ...damage } });
+  return new KvorumError(
+    'CORRUPT',
+    `${damage.message}; no peer can repair it because ${why}: restore the data directory, or replace the node`,
+    { details: { ...damage } },
+  );
 }

@@ -57,7 +57,7 @@ function differenceIn(standing: Standing): string | undefined {
   const difference = standing.kind === 'running' ? standing.replica.hashDifference : undefined;
   if (difference === undefined) return undefined;
   const list = difference.hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
-  return `members differ in their state after entry ${difference.index}: ${list}`.slice(
+  return `state hashes differ after entry ${difference.index}: ${list}`.slice(
     0,
     fieldLimits.messageLengthMax,
   );

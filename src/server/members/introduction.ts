@@ -67,8 +67,11 @@ export class Introduction {
       const secretPart = sealed.subarray(nonceBytes, sealed.length - tagBytes);
       bytes = Buffer.concat([decipher.update(secretPart), decipher.final()]);
     } catch (cause) {
-      const fact = 'who answers does not prove that it is of the cluster that the token is for';
-      throw new KvorumError('IDENTITY', `${fact}: check the address given with --join`, { cause });
+      throw new KvorumError(
+        'IDENTITY',
+        'the responding node could not prove that it belongs to the cluster that issued the token: check the address given with --join',
+        { cause },
+      );
     }
     return readMembership(bytes);
   }
@@ -123,7 +126,7 @@ function sharedKey(own: KeyObject, other: Uint8Array, tokenKey: Uint8Array): Uin
     });
     shared = diffieHellman({ privateKey: own, publicKey });
   } catch (cause) {
-    throw new KvorumError('IDENTITY', 'the other side sends no key that anything can be kept secret with', {
+    throw new KvorumError('IDENTITY', 'the other side of the join handshake sent an unusable public key', {
       cause,
     });
   }
@@ -140,7 +143,7 @@ function publicBytes(key: KeyObject): Uint8Array {
 }
 
 function writeMembership({ formation, secret, memberId, members }: Membership): Uint8Array {
-  const { index, payload } = defined(members, 'the members that a node has joined');
+  const { index, payload } = defined(members, 'the membership for a joining node');
   return packValue([memberId, secret.forMember(), encodeFormation(formation), index, payload]);
 }
 

@@ -20,5 +20,5 @@ export function joinedOtherwise(
       : isInstanceOf(replaces, asked.replaces);
   if ((role === 'learner') === asked.isLearner && isSamePlace) return undefined;
   const replacing = replaces === undefined ? 'neither --replace nor --learner' : `--replace ${replaces}`;
-  return `node ${nodeId} has joined already, with ${role === 'learner' ? '--learner' : replacing}`;
+  return `node ${nodeId} has already joined with ${role === 'learner' ? '--learner' : replacing}`;
 }

@@ -48,17 +48,19 @@ export class LeadershipTransfers {
       const voters = raft.configuration.voters.join(', ');
       throw new KvorumError(
         'INVALID_ARGUMENT',
-        `node ${nodeId} does not vote; those that can lead are ${voters}`,
+        `node ${nodeId} is not a voter and cannot lead; the voters are ${voters}`,
       );
     }
     if (peers.isCatchingUp(nodeId)) {
-      const fact = `node ${nodeId} gets back what its damaged disk had lost, and cannot lead until then`;
-      throw new KvorumError('CONFLICT', `${fact}: wait for it, or choose another one`);
+      throw new KvorumError(
+        'CONFLICT',
+        `node ${nodeId} is recovering from disk corruption and cannot lead yet: wait for it, or choose another member`,
+      );
     }
     if (this.preparing.size >= preparingMax) {
       throw new KvorumError(
         'OVERLOADED',
-        `${preparingMax} leadership transfers wait already: try again later`,
+        `${preparingMax} leadership transfers are already pending: try again later`,
       );
     }
     const waitMs = Math.min(timeoutMs, prepareTimeouts * config.raft.electionTimeoutMsMax);
@@ -88,7 +90,7 @@ export class LeadershipTransfers {
     const { leaderId, isTransferring } = this.context.raft;
     if (isTransferring || leaderId === undefined) return;
     for (const { caller, requestId, to } of this.waiting.splice(0)) {
-      const message = `node ${to} did not take over in time, node ${leaderId} leads: see kvorum member list`;
+      const message = `node ${to} did not take over in time; the leader is node ${leaderId}: see kvorum member list`;
       const isDone = leaderId === to;
       caller.answer(
         isDone ? { kind: 'memberChanged', requestId } : errorAnswer(requestId, 'TIMEOUT', message),
@@ -102,7 +104,7 @@ export class LeadershipTransfers {
     if (raft.role !== 'leader') {
       this.preparing.delete(transfer);
       caller.answer(
-        errorAnswer(requestId, 'NOT_LEADER', 'this node stopped leading before the transfer began'),
+        errorAnswer(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'),
       );
       return;
     }
@@ -113,8 +115,8 @@ export class LeadershipTransfers {
       return;
     }
     this.preparing.delete(transfer);
-    const why = isHeard ? 'it is behind in applying the log' : 'it is not heard from';
-    const message = `node ${to} did not take over, ${why}: wait for it, or choose another member`;
+    const why = isHeard ? 'it is behind in applying the log' : 'it is not responding';
+    const message = `node ${to} did not take over because ${why}: wait for it, or choose another member`;
     caller.answer(errorAnswer(requestId, 'TIMEOUT', message));
   }
 

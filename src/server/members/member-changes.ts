@@ -117,7 +117,7 @@ export class MemberChanges {
    * reveals.
    */
   leadershipEnded(): void {
-    const message = 'this node stopped leading before the change was decided; the next leader knows';
+    const message = 'this node lost leadership before the change was committed; retry at the new leader';
     for (const { caller, requestId } of this.pending.splice(0)) {
       caller.answer(errorAnswer(requestId, 'NOT_LEADER', message));
     }
@@ -155,18 +155,23 @@ export class MemberChanges {
     const { env, formatLevel } = this.context;
     const key = tokenKey(this.context.membership().secret, tokenId, expiresMs);
     if (!isProved(frame, key)) {
-      const advice = 'make another one where a member of this cluster runs (kvorum member token)';
-      throw new KvorumError('DENIED', `the token is none of this cluster: ${advice}`);
+      throw new KvorumError(
+        'DENIED',
+        'the token was not issued by this cluster: create a new one on the machine of a member (kvorum member token)',
+      );
     }
     const seal = sealFor(frame, key, env.entropy);
     if (expiresMs <= env.clock.wallMs()) {
-      const fact = `the token expired at ${new Date(expiresMs).toISOString()}`;
-      throw new KvorumError('DENIED', `${fact}: make another one (kvorum member token)`);
+      throw new KvorumError(
+        'DENIED',
+        `the token expired at ${new Date(expiresMs).toISOString()}: create a new one (kvorum member token)`,
+      );
     }
     if (frame.formatLevelMax < formatLevel) {
-      const fact = `node ${name} knows format levels up to ${frame.formatLevelMax}`;
-      const advice = 'upgrade its software first';
-      throw new KvorumError('FORMAT', `${fact}, the cluster is at ${formatLevel}: ${advice}`);
+      throw new KvorumError(
+        'FORMAT',
+        `node ${name} supports format levels up to ${frame.formatLevelMax}, but the cluster is at ${formatLevel}: upgrade its software first`,
+      );
     }
     const token = { tokenId, expiresMs };
     const answer = (): AnswerFrame => ({
@@ -182,8 +187,10 @@ export class MemberChanges {
   private make(change: MemberChange, asked: Asked): void {
     // Checked before proposing, so that a rejected change never takes effect.
     if (this.pending.length >= pendingMax) {
-      const fact = `${pendingMax} changes of the members wait already`;
-      throw new KvorumError('OVERLOADED', `${fact}: try again later`);
+      throw new KvorumError(
+        'OVERLOADED',
+        `${pendingMax} membership changes are already pending: try again later`,
+      );
     }
     const index = this.propose(change) ?? this.context.raft.configurationIndex;
     this.pending.push({ ...asked, index });
@@ -193,7 +200,7 @@ export class MemberChanges {
   /** Returns the index of the entry, or `undefined` if nothing has to change. */
   private propose(change: MemberChange): LogIndex | undefined {
     const { loop, view, env, peers } = this.context;
-    const underWay = 'another change of the members is under way: it is tried again';
+    const underWay = 'another membership change is in progress; retry';
     if (!isSettled(this.context)) throw new KvorumError('OVERLOADED', underWay);
     const around = {
       wallMs: env.clock.wallMs(),
@@ -211,7 +218,7 @@ export class MemberChanges {
     if (result?.reason === 'notLeader' || result === undefined) this.checkLeads();
     throw new KvorumError(
       'OVERLOADED',
-      result?.reason === 'changing' ? underWay : 'the log takes nothing more now',
+      result?.reason === 'changing' ? underWay : 'the log cannot accept more entries right now; retry',
     );
   }
 
@@ -238,7 +245,7 @@ export class MemberChanges {
       if (2 * missing.length < half.length) continue;
       throw new KvorumError(
         'OVERLOADED',
-        `the change waits to hear from ${missing.join(', ')}: it is tried again`,
+        `the change needs a recent response from ${missing.join(', ')}; retry`,
       );
     }
   }
@@ -249,15 +256,17 @@ export class MemberChanges {
     const isOld = (peer: string): boolean => (peers.formatLevelMaxOf(peer) ?? Infinity) < memberChangesLevel;
     const tooOld = view.others.filter(({ nodeId }) => isOld(nodeId)).map(({ nodeId }) => nodeId);
     if (tooOld.length === 0) return;
-    const fact = `the software of ${tooOld.join(', ')} does not know that members can change`;
-    throw new KvorumError('CONFLICT', `${fact}: upgrade it first`);
+    throw new KvorumError(
+      'CONFLICT',
+      `the software of ${tooOld.join(', ')} does not support membership changes: upgrade it first`,
+    );
   }
 
   private checkLeads(): void {
     if (isLeading(this.context)) return;
     const { raft, nodeId } = this.context;
-    const who = raft.leaderId === undefined ? 'no leader is known' : `node ${raft.leaderId} leads`;
-    throw new KvorumError('NOT_LEADER', `node ${nodeId} does not lead; ${who}`);
+    const who = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;
+    throw new KvorumError('NOT_LEADER', `node ${nodeId} is not the leader; ${who}`);
   }
 
   /** The membership to send to the node with this instance id. */

@@ -29,12 +29,12 @@ function troubleOf(
   const silentMs = context.env.clock.nowMs() - (progress?.heardMs ?? -Infinity);
   if (silentMs > silentMsMax(context)) {
     const since = Number.isFinite(silentMs) ? ` for ${Math.round(silentMs / 1_000)} s` : '';
-    return `not heard from${since}`;
+    return `not responding${since}`;
   }
-  if (progress?.mode === 'snapshot') return 'gets a snapshot';
+  if (progress?.mode === 'snapshot') return 'receiving a snapshot';
   if (role !== 'newcomer') return '';
-  if (!newcomers.hasCaughtUp(nodeId)) return 'catches up';
+  if (!newcomers.hasCaughtUp(nodeId)) return 'catching up';
   return replaces !== undefined && context.raft.configuration.voters.includes(replaces)
-    ? `has caught up, and takes the place of ${replaces} next`
-    : 'has caught up, and votes once a second newcomer has: so that an odd number votes';
+    ? `has caught up; about to replace ${replaces}`
+    : 'has caught up; waiting for a second new member to keep the number of voters odd';
 }

@@ -67,19 +67,18 @@ export class Newcomers {
       hasAnswered = false,
     } = raft.progress().find(({ peer }) => peer === nodeId) ?? {};
     if (isHeard && !hasAnswered) {
-      throw new KvorumError('OVERLOADED', `the change waits to hear from ${nodeId}: it is tried again`);
+      throw new KvorumError('OVERLOADED', `the change needs a recent response from ${nodeId}; retry`);
     }
     const entriesBehind = raft.lastIndex - matchIndex;
     if (isHeard && (appliedIndex >= raft.lastIndex || this.rounds.isReady(nodeId))) return;
     if (isHeard && entriesBehind === 0) {
-      throw new KvorumError(
-        'OVERLOADED',
-        `the change waits for ${nodeId} to apply its log: it is tried again`,
-      );
+      throw new KvorumError('OVERLOADED', `the change is waiting for ${nodeId} to apply its log; retry`);
     }
-    const why = isHeard ? `it has yet to get ${entriesBehind} entries` : 'it is not heard from';
-    const advice = 'wait for it (kvorum member list), or remove it (kvorum member remove)';
-    throw new KvorumError('CONFLICT', `node ${nodeId} has not caught up, ${why}: ${advice}`);
+    const why = isHeard ? `it is ${entriesBehind} entries behind` : 'it is not responding';
+    throw new KvorumError(
+      'CONFLICT',
+      `node ${nodeId} has not caught up (${why}): wait for it (kvorum member list), or remove it (kvorum member remove)`,
+    );
   }
 
   private admitExpected(): void {

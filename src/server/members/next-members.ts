@@ -115,12 +115,16 @@ function join(now: ClusterMembers, change: Join, around: Surroundings): ClusterM
   const again = memberWith(now, instanceId);
   const used = usedTokens.find(({ tokenId }) => tokenId === token?.tokenId);
   if (used !== undefined && used.nodeId !== again?.nodeId) {
-    const fact = `the token was used by node ${used.nodeId}`;
-    throw new KvorumError('DENIED', `${fact}: each is for one node; make another one (kvorum member token)`);
+    throw new KvorumError(
+      'DENIED',
+      `the token was used by node ${used.nodeId} and is valid only once: create a new one (kvorum member token)`,
+    );
   }
   if (usedTokens.length >= fieldLimits.usedTokensMax) {
-    const fact = `${usedTokens.length} tokens were used in a short time, which is all that are remembered`;
-    throw new KvorumError('OVERLOADED', `${fact}: let the next node join tomorrow`);
+    throw new KvorumError(
+      'OVERLOADED',
+      `${usedTokens.length} tokens were used recently, the most that the cluster can track: try again a day after the oldest has expired`,
+    );
   }
   // A retry: the response was lost, or the node stopped before receiving it.
   if (again !== undefined) {
@@ -165,29 +169,36 @@ function replacedBy(now: ClusterMembers, name: string): NodeId {
  * ignored.
  */
 function checkSameWish(member: ClusterMember, change: Join): void {
-  const fact = joinedOtherwise(member, change);
-  if (fact === undefined) return;
-  const { nodeId } = member;
-  const advice = `start it as before, or remove it (kvorum member remove ${nodeId}) and its data folder`;
-  throw new KvorumError('CONFLICT', `${fact}: ${advice}`);
+  const mismatch = joinedOtherwise(member, change);
+  if (mismatch === undefined) return;
+  throw new KvorumError(
+    'CONFLICT',
+    `${mismatch}: start it with the same options, or remove it (kvorum member remove ${member.nodeId}) and its data directory`,
+  );
 }
 
 /** Throws if the name or address is taken, or the cluster has too many non-voters. */
 function checkPlace(members: readonly ClusterMember[], { name, address, replaces }: Join): void {
   const neighbour = members.find((member) => member.address === address && member.nodeId !== replaces);
   if (neighbour !== undefined) {
-    const fact = `${address} is the address of node ${neighbour.nodeId}`;
-    throw new KvorumError('CONFLICT', `${fact}: give the new node one of its own (--address)`);
+    throw new KvorumError(
+      'CONFLICT',
+      `${address} is the address of node ${neighbour.nodeId}: give the new node a different one (--address)`,
+    );
   }
   const namesake = members.find(({ nodeId }) => isInstanceOf(nodeId, name) && nodeId !== replaces);
   if (namesake !== undefined) {
-    const advice = `choose another name (--node), or replace that member (--replace ${name})`;
-    throw new KvorumError('CONFLICT', `there is a node ${namesake.nodeId} at ${namesake.address}: ${advice}`);
+    throw new KvorumError(
+      'CONFLICT',
+      `there is a node ${namesake.nodeId} at ${namesake.address}: choose another name (--node), or replace that member (--replace ${name})`,
+    );
   }
   const waiting = members.filter(({ role }) => role === 'newcomer' || role === 'learner');
   if (waiting.length >= learnersMax) {
-    const fact = `${waiting.length} nodes have joined and do not vote, the most is ${learnersMax}`;
-    throw new KvorumError('OVERLOADED', `${fact}: remove some (kvorum member remove)`);
+    throw new KvorumError(
+      'OVERLOADED',
+      `the cluster has ${waiting.length} non-voting members and the limit is ${learnersMax}: remove some (kvorum member remove)`,
+    );
   }
 }
 
@@ -203,7 +214,7 @@ function idFor(name: string, instanceId: string, { members, removed }: ClusterMe
   if (!removed.includes(nodeId)) return nodeId;
   throw new KvorumError(
     'CONFLICT',
-    `node ${nodeId} was removed from the cluster, and this is its data folder: remove its data folder first`,
+    `node ${nodeId} was removed from the cluster and is still using its old data: remove its data directory first`,
   );
 }
 
@@ -242,8 +253,10 @@ function replace(
   if (votes && now.removed.includes(nodeId)) return undefined;
   const old = memberOf(now, nodeId);
   if (votes) {
-    const advice = `choose one that has joined and does not, or remove node ${nodeId} (kvorum member remove)`;
-    throw new KvorumError('INVALID_ARGUMENT', `node ${by} votes already: ${advice}`);
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      `node ${by} is already a voter: choose a non-voting member, or remove node ${nodeId} (kvorum member remove)`,
+    );
   }
   const members = now.members.map((member) =>
     member.nodeId === by ? { ...member, replaces: old.nodeId } : member,
@@ -259,8 +272,10 @@ function remove(now: ClusterMembers, nodeId: NodeId, around: Surroundings): Clus
     return { ...now, members, removed: retire(now.removed, [nodeId]) };
   }
   if (now.members.filter(({ role }) => role === 'voter').length === 1) {
-    const fact = `node ${nodeId} is the only one that votes`;
-    throw new KvorumError('INVALID_ARGUMENT', `${fact}: let another one join first (kvorum start --join)`);
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      `node ${nodeId} is the only voter: add another one first (kvorum start --join)`,
+    );
   }
   const members = now.members.map((member) =>
     member === gone ? { ...member, role: 'leaving' as const } : member,
@@ -320,8 +335,10 @@ function withReachableMajority(
 function withMajorities(next: ClusterMembers, { isHeard, isCatchingUp }: Surroundings): ClusterMembers {
   const after = next.members.filter(({ role }) => role === 'voter' || role === 'joining');
   if (after.length > membersMax) {
-    const fact = `${after.length} nodes would vote, the most is ${membersMax}`;
-    throw new KvorumError('INVALID_ARGUMENT', `${fact}: remove one first, or replace it`);
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      `the cluster would have ${after.length} voters and the limit is ${membersMax}: remove one first, or replace it`,
+    );
   }
   const before = next.members.filter(({ role }) => role === 'voter' || role === 'leaving');
   for (const [voters, when] of [
@@ -329,13 +346,14 @@ function withMajorities(next: ClusterMembers, { isHeard, isCatchingUp }: Surroun
     [after, 'after'],
   ] as const) {
     const missing = voters.flatMap(({ nodeId }) => {
-      if (!isHeard(nodeId)) return [`${nodeId} is not heard from`];
-      return isCatchingUp(nodeId) ? [`${nodeId} gets back what its damaged disk had lost`] : [];
+      if (!isHeard(nodeId)) return [`${nodeId} is not responding`];
+      return isCatchingUp(nodeId) ? [`${nodeId} is recovering from disk corruption`] : [];
     });
     if (voters.length - missing.length > voters.length / 2) continue;
-    const fact = `of ${voters.length} that vote ${when} the change, ${missing.join(', ')}`;
-    const advice = 'start or wait for them, or remove those that are lost first (kvorum member remove)';
-    throw new KvorumError('CONFLICT', `${fact}, and no majority would be left: ${advice}`);
+    throw new KvorumError(
+      'CONFLICT',
+      `no majority of the ${voters.length} voters ${when} the change is available (${missing.join(', ')}): start or wait for them, or first remove those that are lost (kvorum member remove)`,
+    );
   }
   return next;
 }

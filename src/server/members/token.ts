@@ -37,8 +37,10 @@ export function readToken(text: string): JoinToken {
   const [, tokenId = '', expires = '', key = ''] = found ?? [];
   const expiresMs = Number.parseInt(expires, 36);
   if (found === null || !Number.isSafeInteger(expiresMs)) {
-    const advice = 'copy all of what `kvorum member token` has printed';
-    throw new KvorumError('INVALID_ARGUMENT', `the token is not whole: ${advice}`);
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      'the token is malformed or incomplete: copy the whole output of `kvorum member token`',
+    );
   }
   return { tokenId, expiresMs, key: new Uint8Array(Buffer.from(key, 'base64url')) };
 }

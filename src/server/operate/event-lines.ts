@@ -34,15 +34,14 @@ const eventLines = {
   nodeStarted: { level: 'info', text: () => 'node started' },
   ownNameUnknown: {
     level: 'warn',
-    text: () => 'the name this node is to listen on is not known here yet; it is asked for again',
+    text: () => 'the listen host name does not resolve yet; retrying',
     source: ({ listen }) => listen,
   },
   descriptorsPlanned: {
     level: 'info',
     text: ({ clientsMax, isWhole, limit, limitFrom, reserved }) => {
-      const rest = `of ${limit} files and sockets that this process may have open (says ${limitFrom})`;
-      const fact = `at most ${clientsMax} clients at once: ${rest}, ${reserved} are reserved`;
-      return isWhole ? `${fact}; limits.clientsMax holds` : `${fact}; raise ulimit -n for more clients`;
+      const advice = isWhole ? 'set by limits.clientsMax' : 'raise ulimit -n for more clients';
+      return `accepting at most ${clientsMax} clients at once (${advice}); the file descriptor limit is ${limit} (from ${limitFrom}), of which ${reserved} are reserved`;
     },
     fields: ({ clientsMax, strangersMax, reserved, limit }) => ({
       clientsMax,
@@ -53,50 +52,51 @@ const eventLines = {
   },
   nodeFailed: {
     level: 'error',
-    text: ({ message }) => `the node stops: ${message}`,
+    text: ({ message }) => `stopping after a fatal error: ${message}`,
     fields: ({ code, isOutOfSpace, stack }) => ({ code, isOutOfSpace, stack }),
   },
   diskUnanswered: {
     level: 'warn',
-    text: () => 'the disk has not answered yet: the data folder stays locked until it does',
+    text: () => 'shutdown is waiting for disk I/O; the data directory stays locked until it completes',
   },
   logLinesLost: {
     level: 'warn',
     text: ({ lines }) =>
-      `${lines.toLocaleString('en')} lines of this log were lost: they came faster than they were read`,
+      `${lines.toLocaleString('en')} log lines were dropped because the output could not keep up`,
   },
-  folderNotClosed: { level: 'warn', text: () => 'the folder cannot be closed' },
+  folderNotClosed: { level: 'warn', text: () => 'failed to close the data directory' },
   // Bootstrap and configuration.
   formingWaits: {
     level: 'info',
-    text: () => 'the cluster is not formed yet; members have not been heard',
+    text: () => 'waiting for all members to connect before bootstrapping the cluster',
   },
-  replicaStarted: { level: 'info', text: () => 'member of a formed cluster' },
+  replicaStarted: { level: 'info', text: () => 'started as a cluster member' },
   fileListsNoMember: {
     level: 'warn',
-    text: () => 'the cluster file lists a node that is not a member; editing the file adds no member',
+    text: () => 'the cluster file lists a node that is not a member; editing the file does not add members',
   },
   fileMovesMember: {
     level: 'warn',
-    text: () => 'a member has another address than at the first start, by the cluster file or --address',
+    text: () => 'the cluster file or --address gives a member a different address from the recorded one',
   },
-  clusterFileRead: { level: 'info', text: () => 'the cluster file was read again' },
+  clusterFileRead: { level: 'info', text: () => 'reloaded the cluster file' },
   clusterFileRefused: {
     level: 'error',
-    text: () => 'the cluster file was read again and is refused; the node goes on as before',
+    text: () => 'failed to reload the cluster file; keeping the previous configuration',
   },
-  memberMoved: { level: 'info', text: () => 'a member has another address from now on' },
+  memberMoved: { level: 'info', text: () => 'member address changed' },
   settingsNeedRestart: {
     level: 'warn',
-    text: () => 'the cluster file changes what is only taken at the next start of this node',
+    text: () => 'some changed settings take effect only after this node restarts',
   },
   certificatesRead: {
     level: 'info',
-    text: ({ daysLeft }) => `the certificates were read again; that of this node ends in ${daysLeft} days`,
+    text: ({ daysLeft }) =>
+      `reloaded the certificates; the certificate of this node expires in ${daysLeft} days`,
   },
   certificatesRefused: {
     level: 'error',
-    text: ({ error }) => `the certificates were read again and are refused; the old ones stay: ${error}`,
+    text: ({ error }) => `failed to reload the certificates; keeping the previous ones: ${error}`,
   },
   certificateEnds: {
     level: 'warn',
@@ -106,72 +106,70 @@ const eventLines = {
         return `the CA certificate ${authority} ${when}, and with it every certificate below it: renew or replace the CA`;
       }
       return daysLeft < 0
-        ? 'the certificate of this node has expired, and nobody lets it in: kvorum cert renew makes another'
-        : `the certificate of this node ends in ${daysLeft} days; kvorum cert renew makes another`;
+        ? 'the certificate of this node has expired, so new connections fail: run kvorum cert renew'
+        : `the certificate of this node expires in ${daysLeft} days: run kvorum cert renew`;
     },
   },
   trustLost: {
     level: 'warn',
-    text: ({ closed }) => `${closed} connections were closed whose certificates are not trusted any more`,
+    text: ({ closed }) => `closed ${closed} connections whose certificates are no longer trusted`,
   },
   listensInTheOpen: {
     level: 'warn',
-    text: ({ listen }) => `whoever reaches ${listen} reads and writes: clients show no certificate`,
+    text: ({ listen }) => `client authentication is off: anyone who can reach ${listen} has full access`,
   },
   anonymousLeasesEnd: {
     level: 'warn',
     text: ({ leases, isAtRestart }) =>
-      `${leases} leases of clients without a certificate end, with their keys, ` +
-      (isAtRestart ? 'when the nodes are started with this cluster file' : 'in some seconds') +
-      ': clients must show one',
+      `client certificates are required: ${leases} leases of anonymous clients will be revoked and their keys deleted ${isAtRestart ? 'when the nodes restart with this cluster file' : 'in a few seconds'}`,
   },
   // Corruption and repair.
   scrubStarted: { level: 'info', text: () => 'scrub started' },
   scrubCompleted: { level: 'info', text: () => 'scrub completed: the data is intact' },
   scrubInterrupted: { level: 'warn', text: () => 'the scrub ended without a result' },
-  scrubFoundCorruption: { level: 'error', text: () => 'the scrub found corruption: this node stops' },
+  scrubFoundCorruption: { level: 'error', text: () => 'the scrub found corruption; stopping this node' },
   damageNoted: {
     level: 'error',
     text: ({ damage }) =>
       damage.what === 'history'
-        ? 'this node does not start again before somebody has decided whose history counts'
-        : 'the next start replaces what is damaged with the data of the other members',
+        ? 'the log has diverged; this node will not start until an operator chooses which history to keep'
+        : 'corruption recorded; the next start will repair this node from the other members',
     fields: ({ damage }) => ({ ...damage }),
   },
   damageNotNoted: {
     level: 'error',
-    text: ({ error }) => `that cannot be noted for the next start: ${error}`,
+    text: ({ error }) => `failed to record the corruption for the next start: ${error}`,
     fields: ({ damage }) => ({ ...damage }),
   },
   damageFound: {
     level: 'error',
     text: ({ damage, keepsStore, missing }) => {
-      const kept = keepsStore ? 'its store is intact and kept' : 'all data comes from the other members';
-      const now = `the node takes no part until it has heard from ${missing.join(', ')}; ${kept}`;
-      return `this member recovers: ${damage.message}; ${now}`;
+      const kept = keepsStore
+        ? 'the store is intact and will be kept'
+        : 'all data will be copied from the other members';
+      return `recovering from corruption: ${damage.message}; waiting for ${missing.join(', ')} before rejoining; ${kept}`;
     },
     fields: ({ damage, missing }) => ({ damaged: damage.what, folder: damage.name, missing }),
   },
   repairWaits: {
     level: 'warn',
-    text: ({ missing }) => `still recovering: start ${missing.join(', ')}, or replace what is lost for good`,
+    text: ({ missing }) =>
+      `still recovering: start ${missing.join(', ')}, or replace members that are permanently lost`,
   },
   repairImpossible: {
     level: 'error',
     text: ({ damaged }) => {
-      const fact =
+      const reason =
         damaged.length === 0
-          ? 'this member may have decided alone, and nobody else holds that'
-          : `${damaged.join(', ')} lost their data too, and what is left is no majority`;
-      return `still recovering: ${fact}; restore one of the damaged data folders, or a backup`;
+          ? 'this member may have committed entries that no other member has'
+          : `${damaged.join(', ')} also lost data, and the intact members are not a majority`;
+      return `cannot recover automatically: ${reason}; restore one of the corrupt data directories, or restore from a backup`;
     },
   },
   repairBegins: {
     level: 'info',
-    text: ({ what, term }) => {
-      const next = `this node takes entries from term ${term} on, and votes again when it has caught up`;
-      return `all members were heard: the damaged ${what} is replaced; ${next}`;
-    },
+    text: ({ what, term }) =>
+      `all required members responded: replacing the corrupt ${what}; this node rejoins at term ${term} and will vote again once it has caught up`,
     fields: ({ term }) => ({ term }),
   },
   storeRebuildStarted: {
@@ -187,38 +185,33 @@ const eventLines = {
   },
   repairHasNoRoom: {
     level: 'error',
-    text: ({ error, againMs }) => {
-      const advice = `it is tried again every ${againMs} ms: free the disk`;
-      return `no room on the disk to replace what is damaged: ${error}; ${advice}`;
-    },
+    text: ({ error, againMs }) =>
+      `not enough disk space to repair this node: ${error}; free some space (retrying every ${againMs} ms)`,
     fields: none,
     source: ofDisk,
   },
   catchingUp: {
     level: 'info',
     text: ({ leaderId, appliedIndex }) => {
-      const waits = leaderId === undefined ? 'no leader is known' : `node ${leaderId} leads`;
+      const waits = leaderId === undefined ? 'no leader is known' : `node ${leaderId} is the leader`;
       return `still catching up and not voting: ${waits}, applied through ${appliedIndex}`;
     },
     fields: ({ leaderId = null, appliedIndex, lastIndex }) => ({ leaderId, appliedIndex, lastIndex }),
   },
   votesAgain: {
     level: 'info',
-    text: () => 'this member holds everything again that it may have acknowledged: it votes from now on',
+    text: () => 'repair complete: this node has caught up and votes again',
   },
   peerReset: {
     level: 'warn',
     text: ({ peer }) =>
-      `node ${peer} has lost what it acknowledged: its disk was damaged; it is supplied anew`,
+      `node ${peer} lost acknowledged entries to disk corruption; they will be replicated to it again`,
   },
   // Divergence between members.
   historiesDiffer: {
     level: 'error',
-    text: ({ contradiction: { memberId, leaderId, index, term } }) => {
-      const fact = `node ${memberId} holds entry ${index} as committed`;
-      const cause = 'the disk of a member was set back, and acknowledged writes are lost';
-      return `${fact}, and the log of node ${leaderId}, which leads term ${term}, differs: ${cause}`;
-    },
+    text: ({ contradiction: { memberId, leaderId, index, term } }) =>
+      `logs have diverged: node ${memberId} committed entry ${index}, which does not match the log of node ${leaderId}, the leader of term ${term}; a member's disk was rolled back and acknowledged writes are lost`,
     fields: ({ contradiction }) => ({ ...contradiction }),
     source: ({ contradiction: { memberId } }) => memberId,
   },
@@ -226,21 +219,21 @@ const eventLines = {
     level: 'error',
     text: ({ difference: { index, hashes } }) => {
       const list = hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
-      return `members differ in their state after entry ${index}: ${list}; who differs from a majority stops`;
+      return `state hashes differ after entry ${index}: ${list}; a member that differs from the majority will stop`;
     },
     fields: ({ difference: { index } }) => ({ index }),
   },
   stateHashesAgree: {
     level: 'info',
-    text: ({ index }) => `all members have the same state again, after entry ${index}`,
+    text: ({ index }) => `state hashes of all members match again after entry ${index}`,
   },
   // Leadership.
-  electionBegun: { level: 'info', text: ({ term }) => `this node stands for election in term ${term}` },
+  electionBegun: { level: 'info', text: ({ term }) => `starting an election in term ${term}` },
   leaderChanged: {
     level: 'info',
     text: ({ leaderId, isLeader }) => {
-      if (isLeader) return 'this node leads';
-      return leaderId === undefined ? 'no leader' : `node ${leaderId} leads`;
+      if (isLeader) return 'this node is the leader';
+      return leaderId === undefined ? 'no leader' : `node ${leaderId} is the leader`;
     },
     fields: ({ leaderId = null, term }) => ({ leaderId, term }),
   },
@@ -253,71 +246,68 @@ const eventLines = {
   diskSlow: {
     level: 'warn',
     text: ({ syncMs }) =>
-      `a sync took ${syncMs} ms: the disk is slow, or the processor busy; writes take as long`,
+      `a sync took ${syncMs} ms: the disk is slow or the CPU is overloaded, which delays writes`,
     source: ofDisk,
   },
   diskHung: {
     level: 'error',
-    text: ({ forMs }) => `the disk hangs: a sync has taken ${forMs} ms so far; this node does not lead now`,
+    text: ({ forMs }) =>
+      `the disk is stalled: a sync has taken ${forMs} ms so far; this node will not lead until it completes`,
     source: ofDisk,
   },
-  diskQuick: { level: 'info', text: () => 'the disk is quick again', source: ofDisk },
+  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', source: ofDisk },
   roundTripLong: {
     level: 'warn',
     text: ({ peer, roundTripMs, electionTimeoutMsMin }) => {
-      const fact = `a round trip to node ${peer} takes ${roundTripMs} ms`;
-      const limit = `more than a third of raft.electionTimeoutMsMin, ${electionTimeoutMsMin} ms`;
       const timeoutMs = 10 * roundTripMs;
       // Never suggest a value that the next start would reject. Network latency cannot explain such a delay
       // anyway.
       const isSettable = 2 * timeoutMs <= raftSettings.electionTimeoutMsMax.max;
       const advice = isSettable
-        ? `set that to ${timeoutMs} and its maximum to twice as much on all nodes`
-        : 'too long for a distance: see whether a node lacks processor time, or the network fails';
-      return `${fact}, ${limit}: ${advice}`;
+        ? `set it to ${timeoutMs} and raft.electionTimeoutMsMax to twice that on all nodes`
+        : 'too high for network latency; check for CPU starvation or a network fault';
+      return `a round trip to node ${peer} takes ${roundTripMs} ms, more than a third of raft.electionTimeoutMsMin (${electionTimeoutMsMin} ms): ${advice}`;
     },
     source: ofPeer,
   },
-  handsOverForRoom: { level: 'warn', text: () => 'disk nearly full: leadership is handed over' },
+  handsOverForRoom: { level: 'warn', text: () => 'disk nearly full: transferring leadership' },
   // Members.
   membersChanged: {
     level: 'info',
     text: ({ voters, learners }) => {
-      const others = learners.length === 0 ? '' : `; without a vote: ${learners.join(', ')}`;
-      return `the members are ${voters.join(', ')}${others}`;
+      const others = learners.length === 0 ? '' : `; learners: ${learners.join(', ')}`;
+      return `membership changed; voters: ${voters.join(', ')}${others}`;
     },
   },
   memberChangeRefused: {
     level: 'warn',
-    text: ({ reason }) => `a change of the members is refused: ${reason}`,
+    text: ({ reason }) => `membership change rejected: ${reason}`,
     fields: ({ code }) => ({ code }),
     byAnyone: true,
   },
   // The format level.
-  formatRaised: { level: 'info', text: ({ from, to }) => `the format level goes from ${from} to ${to}` },
+  formatRaised: { level: 'info', text: ({ from, to }) => `format level upgraded from ${from} to ${to}` },
   formatRaiseRefused: {
     level: 'warn',
-    text: ({ level, reason }) => `format level ${level} is refused: ${reason}`,
+    text: ({ level, reason }) => `upgrade to format level ${level} rejected: ${reason}`,
     fields: ({ level, code }) => ({ formatLevel: level, code }),
     byAnyone: true,
   },
   // Space.
-  diskNearlyFull: { level: 'warn', text: () => 'disk nearly full: puts are refused' },
-  diskHasRoom: { level: 'warn', text: () => 'the disk has room again' },
+  diskNearlyFull: { level: 'warn', text: () => 'disk nearly full: rejecting puts' },
+  diskHasRoom: { level: 'warn', text: () => 'disk space is available again' },
   stagingRoomLow: {
     level: 'warn',
-    text: () =>
-      'disk nearly full: no snapshot is received, and this member cannot catch up; ' +
-      'it goes on when there is room',
+    text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',
     source: ofDisk,
   },
   stagingHasRoom: {
     level: 'info',
-    text: () => 'the disk has room again: snapshots are received',
+    text: () => 'disk space is available again: accepting snapshots',
     source: ofDisk,
   },
-  logRoomLow: { level: 'warn', text: () => 'no room to prepare the next log segment' },
-  logRoomAgain: { level: 'info', text: () => 'the log has room again' },
+  logRoomLow: { level: 'warn', text: () => 'not enough disk space to prepare the next log segment' },
+  logRoomAgain: { level: 'info', text: () => 'the log has enough disk space again' },
   // Links.
   peerLinkClosed: {
     level: 'warn',
@@ -327,28 +317,25 @@ const eventLines = {
   },
   memberElsewhere: {
     level: 'warn',
-    text: ({ peer, dialed, from }) => {
-      const fact = `node ${peer} is not reached at ${dialed}, and speaks to this node from ${from}`;
-      return `${fact}: if it has moved, say where it is (kvorum member move ${peer} <host:port>)`;
-    },
+    text: ({ peer, dialed, from }) =>
+      `node ${peer} is unreachable at ${dialed} but connects from ${from}: if it has moved, run kvorum member move ${peer} <host:port>`,
     source: ofPeer,
   },
   peerTwice: {
     level: 'error',
-    text: ({ peer }) => `two processes of node ${peer} run, one on a copy of its data folder: stop that one`,
+    text: ({ peer }) =>
+      `two processes are running as node ${peer}: stop the one that uses a copy of the data directory`,
     fields: ({ peer }) => ({ peer }),
     source: ofPeer,
   },
   termRefused: {
     level: 'error',
-    text: ({ peer, term, known }) => {
-      const fact = `node ${peer} named term ${term}, far above ${known}`;
-      return `${fact}: not followed unless it greets with it; if this repeats, check its memory and network`;
-    },
+    text: ({ peer, term, known }) =>
+      `node ${peer} sent term ${term}, far above ${known}: ignoring it unless a handshake confirms it; if this repeats, check that node's memory and network`,
     fields: ({ peer, term, known }) => ({ peer, term, known }),
     source: ofPeer,
   },
-  frameNotEncoded: { level: 'error', text: () => 'a frame cannot be encoded' },
+  frameNotEncoded: { level: 'error', text: () => 'failed to encode a frame' },
   streamFailed: {
     level: 'error',
     text: ({ reason }) => `a stream failed: ${reason}`,
@@ -360,29 +347,28 @@ const eventLines = {
     fields: ({ link, code }) => ({ link, code }),
   },
   peerUnreachable: { level: 'debug', text: () => 'peer cannot be reached' },
-  linkGone: { level: 'debug', text: () => 'link is gone' },
+  linkGone: { level: 'debug', text: () => 'link closed' },
   peerRefused: {
     level: 'warn',
-    text: ({ peerId, reason }) => `no link to node ${peerId}: ${reason}`,
+    text: ({ peerId, reason }) => `cannot connect to node ${peerId}: ${reason}`,
     fields: ({ peerId, address }) => ({ peer: peerId, address }),
     source: ({ peerId }) => peerId,
   },
   certificateRefused: {
     level: 'warn',
-    text: ({ address, reason }) => `a connection from ${address} was refused: ${reason}`,
+    text: ({ address, reason }) => `rejected a connection from ${address}: ${reason}`,
     byAnyone: true,
   },
   // Watches.
-  watchFellBehind: { level: 'debug', text: () => 'a watch fell behind, and is told from history' },
+  watchFellBehind: { level: 'debug', text: () => 'a watch fell behind and will catch up from history' },
   historyTold: {
     level: 'debug',
-    text: ({ watches, caughtUp }) => `history was told to ${watches} watches; ${caughtUp} have caught up`,
+    text: ({ watches, caughtUp }) => `sent history to ${watches} watches; ${caughtUp} have caught up`,
   },
   buffersFull: {
     level: 'warn',
     text: ({ heldBytes, bytesMax, closed }) =>
-      `connections held ${heldBytes} bytes in memory, over limits.bufferedBytesMax (${bytesMax}): ` +
-      `closed the ${closed} that held most`,
+      `connections buffered ${heldBytes} bytes, over limits.bufferedBytesMax (${bytesMax}): closed the ${closed} with the largest buffers`,
     byAnyone: true,
   },
   httpServerFailed: { level: 'error', text: () => 'HTTP server failed' },
@@ -390,117 +376,113 @@ const eventLines = {
   // Snapshots.
   snapshotSendBegun: {
     level: 'info',
-    text: ({ peer }) => `a snapshot is sent to node ${peer}`,
+    text: ({ peer }) => `sending a snapshot to node ${peer}`,
     source: ofPeer,
   },
-  snapshotDelivered: { level: 'info', text: ({ peer }) => `node ${peer} holds the snapshot` },
+  snapshotDelivered: { level: 'info', text: ({ peer }) => `node ${peer} has stored the snapshot` },
   snapshotSendFailed: {
     level: 'warn',
-    text: ({ peer, reason }) => `the snapshot for node ${peer} ended: ${reason}`,
+    text: ({ peer, reason }) => `failed to send a snapshot to node ${peer}: ${reason}`,
     fields: ({ peer, sendingId, bytesSent }) => ({ peer, sendingId, bytesSent }),
     source: ofPeer,
   },
   snapshotOffered: {
     level: 'info',
-    text: ({ peer }) => `node ${peer} sends a snapshot`,
+    text: ({ peer }) => `receiving a snapshot from node ${peer}`,
     source: ofPeer,
   },
   snapshotOfferUnneeded: {
     level: 'debug',
-    text: ({ peer }) => `the snapshot that node ${peer} offers is not needed`,
+    text: ({ peer }) => `the snapshot offered by node ${peer} is not needed`,
     source: ofPeer,
   },
   snapshotReceiveFailed: {
     level: 'warn',
-    text: ({ peer, reason }) => `the snapshot from node ${peer} ended: ${reason}`,
+    text: ({ peer, reason }) => `failed to receive a snapshot from node ${peer}: ${reason}`,
     fields: ({ peer, sendingId }) => ({ peer, sendingId }),
     source: ofPeer,
   },
-  snapshotArrived: { level: 'info', text: () => 'a snapshot has arrived in full' },
+  snapshotArrived: { level: 'info', text: () => 'received a complete snapshot' },
   stagingDamaged: {
     level: 'error',
-    text: ({ error }) => `the staging store is removed: ${error}`,
+    text: ({ error }) => `removing the corrupt snapshot staging store: ${error}`,
     fields: detailsOf,
   },
   stagingHasNoRoom: {
     level: 'warn',
-    text: ({ error }) => `the staging store is removed to make room: ${error}`,
+    text: ({ error }) => `removing the snapshot staging store to free disk space: ${error}`,
     fields: detailsOf,
   },
   stagingFailed: {
     level: 'warn',
-    text: ({ error }) => `the staging store is closed: ${error}`,
+    text: ({ error }) => `closing the snapshot staging store after an error: ${error}`,
     fields: detailsOf,
   },
   stagingNotEnded: {
     level: 'warn',
-    text: ({ error }) => `ending the staging store: ${error}`,
+    text: ({ error }) => `failed to clean up the snapshot staging store: ${error}`,
     fields: none,
   },
   stagingRemoved: {
     level: 'info',
-    text: ({ why }) => `the staging store was removed: ${whyRemoved[why]}`,
+    text: ({ why }) => `removed the snapshot staging store: ${whyRemoved[why]}`,
     fields: none,
   },
   snapshotInstalling: {
     level: 'info',
-    text: () => 'a snapshot is being installed: it takes the place of the log and the store',
+    text: () => 'installing a snapshot, which replaces the log and the store',
   },
-  snapshotInstalled: { level: 'info', text: () => 'the snapshot is installed' },
+  snapshotInstalled: { level: 'info', text: () => 'snapshot installed' },
   snapshotUnneeded: {
     level: 'info',
-    text: () => 'the snapshot is not needed: the log has come as far by itself',
+    text: () => 'the snapshot is not needed: the log has already caught up',
   },
   snapshotUnusable: {
     level: 'error',
-    text: ({ error }) => `the snapshot is not used: ${error}`,
+    text: ({ error }) => `discarding an unusable snapshot: ${error}`,
     fields: ({ store }) => ({ store }),
   },
   installHasNoRoom: {
     level: 'error',
-    text: ({ error }) => {
-      const advice = 'the member goes on without it, and tries again: free the disk';
-      return `no room to install a snapshot: ${error}; ${advice}`;
-    },
+    text: ({ error }) =>
+      `not enough disk space to install a snapshot: ${error}; free some space (the install will be retried)`,
     fields: ({ store }) => ({ store }),
   },
   snapshotNotRemoved: {
     level: 'warn',
-    text: ({ error }) => `the snapshot cannot be removed: ${error}`,
+    text: ({ error }) => `failed to remove the snapshot: ${error}`,
     fields: none,
   },
   unusedStoreNotRemoved: {
     level: 'warn',
-    text: ({ error }) => `a store that is not in use cannot be removed: ${error}`,
+    text: ({ error }) => `failed to remove an unused store: ${error}`,
     fields: none,
   },
   // The data directory and the WAL.
   folderNarrowed: {
     level: 'warn',
     text: ({ mode }) =>
-      `the data folder was open to other accounts (mode ${mode}); it is 0700 now: ` +
-      'whoever could read it before may have',
+      `the data directory was accessible to other accounts (mode ${mode}), which may have read it; changed its mode to 0700`,
     fields: ({ directory }) => ({ directory }),
   },
   folderOpenToOthers: {
     level: 'warn',
     text: ({ mode, error }) =>
-      `the data folder is open to other accounts (mode ${mode}) and cannot be narrowed: ${error}; ` +
-      'use a folder that this account owns',
+      `the data directory is accessible to other accounts (mode ${mode}) and its mode cannot be changed: ${error}; use a directory that this account owns`,
     fields: ({ directory }) => ({ directory }),
   },
   descriptorsShort: {
     level: 'warn',
     text: ({ action, errno }) =>
-      `no file descriptor to ${action} (${errno}): it is tried again; raise ulimit -n if this comes often`,
+      `no file descriptor to ${action} (${errno}): retrying; raise ulimit -n if this happens often`,
     source: ofDisk,
   },
   descriptorsAgain: {
     level: 'info',
-    text: () => 'there are file descriptors again',
+    text: () => 'file descriptors are available again',
     source: ofDisk,
   },
-  tornTailCut: { level: 'warn', text: () => 'cut off what a crash left of the last write to the log' },
+  tornTailCut: { level: 'warn', text: () => 'truncated a torn write left at the end of the log by a crash' },
 } satisfies { readonly [K in NodeEventKind]: EventLine<EventOf<K>> };
 
 /** The event kinds that anyone who can reach the port can trigger. */

@@ -67,7 +67,7 @@ export class OwnCertificates {
   get trouble(): string {
     const expiry = this.expiryWarning;
     if (this.fault === undefined) return expiry;
-    return `older certificates are in use: ${this.fault}${expiry === '' ? '' : `; ${expiry}`}`;
+    return `certificate reload failed; the previous certificates are in use: ${this.fault}${expiry === '' ? '' : `; ${expiry}`}`;
   }
 
   /** Reads the files again, whether they have changed or not. */
@@ -142,8 +142,8 @@ export class OwnCertificates {
       const when = days < 0 ? 'has expired' : `expires in ${days.toFixed(1)} days`;
       return `the CA certificate ${oneLine(first.subject)} ${when}`;
     }
-    if (days < 0) return 'the certificate of this node has expired: kvorum cert renew';
-    return `the certificate of this node ends in ${days.toFixed(1)} days`;
+    if (days < 0) return 'the certificate of this node has expired: run kvorum cert renew';
+    return `the certificate of this node expires in ${days.toFixed(1)} days`;
   }
 
   private warnOfExpiry(certificate: X509Certificate): void {

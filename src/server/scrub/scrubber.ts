@@ -104,7 +104,7 @@ export class Scrubber implements StreamTopic {
 
   /** A client requests a scrub. Once begun, it goes on without the client. */
   open(argument: Uint8Array, out: StreamOut): StreamSource {
-    if (argument.length > 0) throw new KvorumError('UNSUPPORTED', 'this node knows no options for a scrub');
+    if (argument.length > 0) throw new KvorumError('UNSUPPORTED', 'this node does not support scrub options');
     const subscriber = new Subscriber(out);
     this.waiting.add(subscriber);
     if (this.subscribers === undefined) void this.run();

@@ -31,7 +31,7 @@ export async function verifyData(target: ScrubTarget, pace: Pace): Promise<Kvoru
   const path = join(dataDirectory, store);
   const problem = await scrubStore(path, { problemOfRecord, pace });
   if (problem === undefined) return await verifyLog(target, pace);
-  return new KvorumError('CORRUPT', `the store in ${path} is damaged: ${problem}`, {
+  return new KvorumError('CORRUPT', `the store in ${path} is corrupt: ${problem}`, {
     details: { path, store },
   });
 }

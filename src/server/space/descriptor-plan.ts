@@ -65,10 +65,13 @@ export function planDescriptors({ openFiles, otherMembers, clientsMax }: Descrip
   const reserved = openNow + files + spareDescriptors + membersMax;
   const least = reserved + strangersMin + clientsMin;
   if (limit < least) {
-    const fact = `this process may have ${limit} files and sockets open, and a node needs at least ${least}`;
-    throw new KvorumError('CONFIG', `${fact}: start it with ulimit -n ${least} or more`, {
-      details: { limit, least },
-    });
+    throw new KvorumError(
+      'CONFIG',
+      `the file descriptor limit is ${limit}, but a node needs at least ${least}: start it with ulimit -n ${least} or more`,
+      {
+        details: { limit, least },
+      },
+    );
   }
   const rest = limit - reserved;
   const strangers = Math.max(strangersMin, Math.min(strangersMax, Math.floor(rest / 4)));

@@ -66,7 +66,7 @@ export class FreeSpace {
   /** Why writes that add data are refused while this node leads; `undefined` when they are not. */
   get shortage(): string | undefined {
     if (this.disk.isLow) return 'the disk is nearly full';
-    return this.wal.isOverQuota ? 'the log is at wal.quotaBytes or short of disk' : undefined;
+    return this.wal.isOverQuota ? 'the log is at wal.quotaBytes or low on disk space' : undefined;
   }
 
   /** Checks free space if a check is due. Called once per heartbeat. */
@@ -94,8 +94,8 @@ export class FreeSpace {
     if (!operationRules[operation.kind].growsStore(operation) && this.hasRoomToDelete()) return undefined;
     const place = isLow
       ? 'the disk of the leader is nearly full'
-      : 'the log of the leader is at wal.quotaBytes or short of disk';
-    return new KvorumError('NO_SPACE', `${place}: delete data, free the disk, or raise the quota`);
+      : 'the log of the leader is at wal.quotaBytes or low on disk space';
+    return new KvorumError('NO_SPACE', `${place}: delete data, free disk space, or raise the quota`);
   }
 
   private turned(isLow: boolean): void {

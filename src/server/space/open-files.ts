@@ -8,7 +8,7 @@ export interface OpenFiles {
   /** The limit on open descriptors of all kinds, including sockets. */
   readonly limit: number;
   /** Where the limit was read from. */
-  readonly source: 'the system' | "Node's report" | 'nobody, so the usual one is taken';
+  readonly source: 'the system' | "Node's report" | 'an assumed default';
   /** The number of open descriptors; `undefined` if the system does not report it. */
   readonly openNow: number | undefined;
 }
@@ -27,8 +27,7 @@ export const loadingFilesMin = 128;
 /** Why a node cannot even be loaded into this process; `undefined` when it can. */
 export function whyNotLoadable({ limit }: Pick<OpenFiles, 'limit'>): string | undefined {
   if (limit >= loadingFilesMin) return undefined;
-  const fact = `this process may have ${limit} files and sockets open, and a node needs at least`;
-  return `${fact} ${loadingFilesMin}: start it with ulimit -n ${loadingFilesMin} or more`;
+  return `the file descriptor limit is ${limit}, but a node needs at least ${loadingFilesMin}: start it with ulimit -n ${loadingFilesMin} or more`;
 }
 
 export function openFilesOfProcess(): OpenFiles {
@@ -37,7 +36,7 @@ export function openFilesOfProcess(): OpenFiles {
   if (told !== undefined) return { limit: told, source: 'the system', openNow };
   const reported = limitOf(reportedLimit());
   if (reported !== undefined) return { limit: reported, source: "Node's report", openNow };
-  return { limit: usualLimit, source: 'nobody, so the usual one is taken', openNow };
+  return { limit: usualLimit, source: 'an assumed default', openNow };
 }
 
 /** The soft limit in the text of `/proc/self/limits`. */
