@@ -21,7 +21,9 @@ if (existsSync(main)) {
   const { run } = await import(main.href).catch(endWithWords);
   await run(process.argv.slice(2));
 } else {
-  process.stderr.write('kvorum: not built yet, dist is missing: run `npm run build` in the package folder\n');
+  process.stderr.write(
+    'kvorum: not built yet, dist is missing: run `npm run build` in the package directory\n',
+  );
   process.exitCode = 1;
 }
 

@@ -244,7 +244,7 @@ export async function freePorts(count: number): Promise<number[]> {
     const ports = Array.from({ length: count }, (_, i) => first + i);
     if ((await takenPort(ports)) === undefined) return ports;
   }
-  throw new Error(`no ${count} free ports in a row on 127.0.0.1 after ${portTriesMax} tries`);
+  throw new Error(`cannot find ${count} consecutive free ports on 127.0.0.1 after ${portTriesMax} attempts`);
 }
 
 /** The first of `ports` on loopback that cannot be listened on at this moment, with the errno. */

@@ -75,7 +75,7 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
 
 function configureCommand(command: Command): void {
   const takesArguments = command.registeredArguments.length > 0;
-  const hint = takesArguments ? '; what begins with a hyphen goes behind --' : '';
+  const hint = takesArguments ? '; put -- before arguments that start with a hyphen' : '';
   command.showHelpAfterError(`(--help lists the options${hint})`).exitOverride((error) => {
     // `put key -h` and `lock job ls -h` must not report success to a script.
     const hasArguments = takesArguments && command.args.some((word) => !word.startsWith('-'));

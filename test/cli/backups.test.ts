@@ -43,17 +43,15 @@ describe('of several backups', () => {
   test('it says why, and what may be missing or too much', () => {
     const n1 = of('n1', { source: 'folder', term: 4, index: 125, commitIndex: 120 });
     const lines = rankingLines(ranked([of('n2', { term: 4, index: 120 }), n1])).join(' ');
-    expect(lines).toContain('n1 holds the most: up to entry 125 of term 4');
-    expect(lines).toContain('after entry 120 it is not known');
+    expect(lines).toContain('n1 is the most up to date: up to entry 125 of term 4');
+    expect(lines).toContain('Entries after 120 may never have been acknowledged');
     expect(factsOf(n1, header.savedMs + 7_300_000).join('\n')).toMatch(/2 h ago[^]*of the last 5 entries/);
   });
 
   test('those of different clusters are not compared, and stand apart', () => {
     const other = of('other', { clusterId: 'c'.repeat(32), clusterName: null, term: 99 });
     const lines = rankingLines(ranked([of('old', { term: 3 }), other, of('new', { term: 4 })])).join('\n');
-    expect(lines).toMatch(
-      /^of the cluster shop.*\n.*\nnew .*\nold [^]*new holds the most[^]*\n\nof the cluster c/,
-    );
+    expect(lines).toMatch(/^cluster shop.*\n.*\nnew .*\nold [^]*new is the most up to date[^]*\n\ncluster c/);
     expect(lines).not.toContain('other holds');
   });
 });
@@ -72,7 +70,7 @@ test.each(['writeFile', 'sync'] as const)('a disk that is full at %s keeps the l
   const { signal } = new AbortController();
   await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject({
     code: 'DISK',
-    message: `cannot write ${file}: no space left on device; make some room, or write it elsewhere`,
+    message: `cannot write ${file}: no space left on device; free some disk space, or write it elsewhere`,
   });
   expect(readdirSync(folder)).toEqual(['daily.backup']);
   expect(readFileSync(file, 'utf8')).toBe('of yesterday');

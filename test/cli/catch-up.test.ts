@@ -22,13 +22,13 @@ test('a line every five seconds, until it keeps up with writes that go on', asyn
     return { ...empty, entriesBehind: 20, commitIndex: ms, appliedIndex: ms - 5 };
   });
   expect(lines).toEqual([
-    'catching up: entry 0 of 900, 50 B of a snapshot received (the leader says: gets a snapshot)',
-    'catching up: entry 0 of 900, 550 B of a snapshot received (the leader says: gets a snapshot)',
+    'catching up: entry 0 of 900, 50 B of a snapshot received (the leader reports: gets a snapshot)',
+    'catching up: entry 0 of 900, 550 B of a snapshot received (the leader reports: gets a snapshot)',
     'caught up with the cluster at entry 6995',
   ]);
 });
 
 test('who is stuck is told why, until it is removed', async () => {
   const lines = await linesOf((ms) => (ms < 3_000 ? { ...empty, trouble: 'not heard from' } : undefined));
-  expect(lines).toEqual(['catching up: entry 0 of 900 (the leader says: not heard from)']);
+  expect(lines).toEqual(['catching up: entry 0 of 900 (the leader reports: not heard from)']);
 });

@@ -227,13 +227,13 @@ describe('while the authority is replaced', () => {
     // Only ca.crt and ca.key were kept.
     const newKey = textOf('ca-next.key').text;
     rmSync(nextKey);
-    expect(() => nextStep(folder, laterMs)).toThrow(`put it back as ${nextKey}`);
+    expect(() => nextStep(folder, laterMs)).toThrow(`restore it as ${nextKey}`);
     createFile(nextKey, newKey, 'secret');
     takeStep(folder, nextStep(folder, laterMs), laterMs);
     expect(nextStep(folder, laterMs)).toBe(3);
     // The copy from the safe place is that of the old one.
     replaceFile(join(folder, 'ca.key'), oldKey, 'secret');
-    expect(() => nextStep(folder, laterMs)).toThrow(`put it back as ${nextKey}`);
+    expect(() => nextStep(folder, laterMs)).toThrow(`restore it as ${nextKey}`);
   });
 
   test('the old one may end before the new one signs', () => {
@@ -266,11 +266,11 @@ describe('kvorum cert rotate', () => {
     make('node', 'n1');
     Object.assign(process.stdin, { isTTY: false });
     expect(await rotate()).toMatch(
-      /^step 1 of 3 is done: .*\n(  authority .*\n){2}Bring .*ca\.crt to every node and client, /,
+      /^step 1 of 3 is done: .*\n(  CA .*\n){2}Copy .*ca\.crt to every node and client, /,
     );
     const error: unknown = await rotate().catch((thrown: unknown) => thrown);
     expect(exitCodeOf(error)).toBe(exitCodes.usage);
-    expect((error as Error).message).toMatch(/^before step 2 of 3 every node .*: add --yes when that is so$/);
+    expect((error as Error).message).toMatch(/^before step 2 of 3, every node .*: add --yes to confirm$/);
     Object.assign(process.stdin, { isTTY: true });
     typed.answer = 'what?';
     expect(await rotate()).toBe('nothing was changed\n');

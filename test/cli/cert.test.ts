@@ -117,7 +117,7 @@ const modeOf = (path: string): string => (statSync(path).mode & 0o777).toString(
 describe('an authority', () => {
   test('is made in a folder that only its owner enters', async () => {
     const { out } = await cert('init', 'shop');
-    expect(out).toContain('certs/ca.crt: the authority of shop');
+    expect(out).toContain('certs/ca.crt: the CA certificate of shop');
     expect(readdirSync('certs')).toEqual(['.gitignore', 'ca.crt', 'ca.key']);
     if (process.platform !== 'win32') {
       expect([modeOf('certs'), modeOf('certs/ca.key')]).toEqual(['700', '600']);
@@ -129,19 +129,19 @@ describe('an authority', () => {
   test('is made once, in each folder', async () => {
     await cert('init', 'shop', '--folder', 'a b');
     await expectRefusal(
-      "a b/ca.crt is there already: kvorum cert rotate --folder 'a b' replaces",
+      "a b/ca.crt already exists: kvorum cert rotate --folder 'a b' replaces",
       ...['init', 'shop', '--folder', 'a b'],
     );
     await cert('init', 'other', '--days', '10');
     expect((await certJson('show'))[0]).toMatchObject({ daysLeft: 10 });
-    await expectRefusal('"a/b" is no name of a cluster', 'init', 'a/b', '--folder', 'new');
+    await expectRefusal('"a/b" is not a valid cluster name', 'init', 'a/b', '--folder', 'new');
   });
 
   test('takes the key that a crash before its certificate has left', async () => {
     await cert('init', 'shop');
     const key = readFileSync('certs/ca.key', 'utf8');
     rmSync('certs/ca.crt');
-    await expectRefusal('certs/ca.crt is not there: kvorum cert init makes it', 'node', 'n1');
+    await expectRefusal('certs/ca.crt does not exist: kvorum cert init creates it', 'node', 'n1');
     await cert('init', 'shop');
     expect(readFileSync('certs/ca.key', 'utf8')).toBe(key);
     await cert('node', 'n1');
@@ -182,23 +182,23 @@ describe('nodes and users', () => {
 
   test('are refused all together when one of them is wrong', async () => {
     await cert('node', 'n1');
-    await expectRefusal('certs/node-n1.crt is there already: kvorum cert renew n1', 'node', 'n2', 'n1');
-    await expectRefusal('"n/2" is no name', 'node', 'n3', 'n/2');
+    await expectRefusal('certs/node-n1.crt already exists: kvorum cert renew n1', 'node', 'n2', 'n1');
+    await expectRefusal('"n/2" is not a valid name', 'node', 'n3', 'n/2');
     for (const host of ['db1:7401', '256.1.1.1', '*.shop', '-a', 'a..b', 'a b', 'x'.repeat(64), '']) {
-      await expectRefusal('is no host for n3', 'node', 'n3', '--host', host);
+      await expectRefusal('is not a valid host for n3', 'node', 'n3', '--host', host);
     }
     const many = Array.from({ length: 98 }, (_, index) => ['--host', `h${index}`]).flat();
-    await expectRefusal('n3 has 101 hosts, and a certificate takes 100 at most', 'node', 'n3', ...many);
+    await expectRefusal('n3 has 101 hosts; a certificate can list at most 100', 'node', 'n3', ...many);
   });
 
   test.each([
     [
       '{"members":[{"id":"n1","address":"a:1"}]}',
-      'n2 is no member in cluster.json, only n1: give its --host',
+      'n2 is not a member in cluster.json, which lists n1: give its --host',
     ],
     [
       '{"name":"x","members":[{"id":"n1","address":"a:1"}]}',
-      'cluster.json is of the cluster x, and certs/ca.crt of shop',
+      'cluster.json is for cluster x, but certs/ca.crt is for cluster shop',
     ],
     ['{"name":1,"members":[{"id":"n1","address":"a:1"}]}', 'cluster.json: name must be a string'],
     ['{}', 'cluster.json: members is missing'],
@@ -226,12 +226,12 @@ describe('nodes and users', () => {
     expect(credentialsOf('user-ann').forTls().key).toBe(pem);
     const { privateKey: weak } = generateKeyPairSync('ec', { namedCurve: 'secp224r1' });
     writeFileSync('certs/node-n1.key', weak.export({ type: 'pkcs8', format: 'pem' }));
-    await expectRefusal('nobody takes the key of kvorum://shop/node/n1: its curve is', 'node', 'n1');
+    await expectRefusal('the key of kvorum://shop/node/n1 is not accepted: its curve is', 'node', 'n1');
     const passphrase = 'so secret';
     const locked = privateKey.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase });
     writeFileSync('certs/user-bob.key', locked);
     await expectRefusal(
-      'certs/user-bob.key is encrypted, and kvorum cert takes no passphrase',
+      'certs/user-bob.key is encrypted, and kvorum cert does not support passphrases',
       'user',
       'bob',
     );
@@ -258,7 +258,7 @@ describe('where the authority is elsewhere', () => {
     copyFileSync('node-n1.crt', 'far/certs/node-n1.crt');
     credentialsOf('node-n1', 'far/certs');
     expectStrict('node-n1', 'far/certs');
-    await expectRefusal('node-n1.crt is there already', 'node', 'n1', ...far);
+    await expectRefusal('node-n1.crt already exists', 'node', 'n1', ...far);
   });
 
   test('a request is refused that was changed, or is not what its file says', async () => {
@@ -287,9 +287,9 @@ describe('where the authority is elsewhere', () => {
       request.replace('request 1', 'request 2'),
       'is no request for a certificate, or one of another',
     );
-    await refuse(asks({ name: 'n2' }), 'asks for kvorum://shop/node/n2: if that is what you want to sign');
-    await refuse(asks({ kind: 'user' }), 'asks for kvorum://shop/user/n1: if that');
-    await refuse(asks({ cluster: 'x' }), 'is of another cluster than the authority, which is of shop');
+    await refuse(asks({ name: 'n2' }), 'requests a certificate for kvorum://shop/node/n2: to sign it');
+    await refuse(asks({ kind: 'user' }), 'requests a certificate for kvorum://shop/user/n1: to sign it');
+    await refuse(asks({ cluster: 'x' }), 'belongs to a different cluster than the CA, which belongs to shop');
     await refuse(asks({}, ['a:1']), 'asks for a:1, which is no host');
     await refuse(asks({ kind: 'user' }, ['a']), 'asks for hosts', 'far/certs/user-n1.request');
     // An editor or a mail program may do this much.
@@ -316,7 +316,7 @@ describe('where the authority is elsewhere', () => {
     await cert('sign', path);
     await cert('node', 'n1', '--folder', 'certs');
     copyFileSync('certs/node-n1.crt', 'far/certs/node-n1.crt');
-    await expectRefusal('is there already, for another key than that of', 'sign', path);
+    await expectRefusal('already exists for a different key than that of', 'sign', path);
   });
 
   test('a key that nobody would take is not signed', async () => {
@@ -332,7 +332,7 @@ describe('where the authority is elsewhere', () => {
 
   test('somebody must say which cluster it is', async () => {
     rmSync('far/certs/ca.crt');
-    await expectRefusal('nothing says which cluster this is: far/certs/ca.crt would', 'user', 'ann', ...far);
+    await expectRefusal('cannot determine the cluster name from far/certs/ca.crt', 'user', 'ann', ...far);
     writeFileSync('cluster.json', '{"name":"shop","members":[{"id":"n1","address":"a:1"}]}');
     const [made] = await certJson('user', 'ann', '--cluster', 'cluster.json', ...far);
     expect(made).toEqual({
@@ -341,15 +341,15 @@ describe('where the authority is elsewhere', () => {
       request: 'far/certs/user-ann.request',
     });
     await expectRefusal(
-      'user-ann.request is there already',
+      'user-ann.request already exists',
       'user',
       'ann',
       ...far,
       '--cluster',
       'cluster.json',
     );
-    await expectRefusal('ca.key is not there', 'sign', 'far/certs/user-ann.request', ...far);
-    await expectRefusal('far/certs/ca.key is not there', 'rotate', ...far);
+    await expectRefusal('ca.key does not exist', 'sign', 'far/certs/user-ann.request', ...far);
+    await expectRefusal('far/certs/ca.key does not exist', 'rotate', ...far);
   });
 });
 
@@ -391,7 +391,11 @@ describe('certificates are renewed', () => {
     expect(() => credentialsOf('node-n1')).toThrow('has expired');
     await cert('renew');
     credentialsOf('node-n1');
-    await expectRefusal('certs has no certificate of n9, only of n1, n2, ann', 'renew', 'n9');
+    await expectRefusal(
+      'certs has no certificate for n9; it has certificates for n1, n2, ann',
+      'renew',
+      'n9',
+    );
     await cert('renew', 'n1', '--host', 'db7', '--host', '10.0.0.7');
     expect((await certJson('show', 'certs/node-n1.crt'))[0]).toMatchObject({
       hosts: ['db7', 'localhost', '10.0.0.7', '127.0.0.1', '::1'],
@@ -411,9 +415,9 @@ describe('certificates are renewed', () => {
     const before = serials();
     const { out } = await cert('renew', '--all');
     expect(renewed(before)).toEqual([true, true, false]);
-    expect(out).toMatch(/^kept +certs\/node-n3.crt: the authority of this folder has not signed it$/m);
-    expect(out).toMatch(/^kept +certs\/node-n4.crt: it names somebody else/m);
-    await expectRefusal('certs/node-n3.crt cannot be renewed: the authority', 'renew', 'n3');
+    expect(out).toMatch(/^kept +certs\/node-n3.crt: it was not signed by the CA in this directory$/m);
+    expect(out).toMatch(/^kept +certs\/node-n4.crt: its identity does not match its file name/m);
+    await expectRefusal('certs/node-n3.crt cannot be renewed: it was not signed by the CA', 'renew', 'n3');
     await expectRefusal(
       'certs/user-ann.crt cannot be renewed: the certificate of kvorum://shop/user/ann is denied',
       'renew',
@@ -429,30 +433,25 @@ describe('certificates are renewed', () => {
     copyFileSync('certs/node-n1.key', 'certs/node-n2.key');
     const { out } = await cert('renew', '--all');
     expect(out).toMatch(/^requested +certs\/node-n1.request: .* to be signed$/m);
-    expect(out).toMatch(/^kept +certs\/node-n2.crt: certs\/node-n2.key is the key of another one$/m);
-    expect(out).toMatch(/^kept +certs\/user-ann.crt: certs\/user-ann.key is not there$/m);
+    expect(out).toMatch(/^kept +certs\/node-n2.crt: certs\/node-n2.key does not match the certificate$/m);
+    expect(out).toMatch(/^kept +certs\/user-ann.crt: certs\/user-ann.key does not exist$/m);
     expect(out).toContain('\n  kvorum cert sign node-n1.request\n');
   });
 
   test('not by an authority that has ended; one that ends first is warned of', async () => {
     await cert('init', 'shop', '--days', '5', '--folder', 'short');
     const { words } = await cert('user', 'ann', '--folder', 'short');
-    expect(words).toMatch(/^warning: the authority ends before that, .* rotate --folder short replaces it$/m);
+    expect(words).toMatch(/^warning: the CA expires first, .* rotate --folder short replaces it$/m);
     expect((await cert('user', 'bob', '--folder', 'short', '--days', '4')).words).toBe('');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 6 * dayMs });
     await expectRefusal(
-      /the authority in short\/ca.crt has ended .* make another/,
+      /the CA in short\/ca.crt has expired .* create a new one/,
       'renew',
       '--folder',
       'short',
     );
     writeFileSync('short/ca.key', readFileSync('certs/ca.key'));
-    await expectRefusal(
-      'short/ca.key is the key of no authority in short/ca.crt',
-      'renew',
-      '--folder',
-      'short',
-    );
+    await expectRefusal('short/ca.key does not match any CA in short/ca.crt', 'renew', '--folder', 'short');
   });
 });
 
@@ -474,10 +473,10 @@ describe('what certificates say', () => {
     const { out, words } = await cert('show');
     expect(words).toBe('');
     const fingerprint = fingerprintOf(certificateAt('certs/node-n1.crt'));
-    expect(out).toMatch(/^certs\/ca\.crt\n  who +O=kvorum shop, CN=authority\n/);
-    expect(out).toMatch(new RegExp(`\n  SHA-256 +${fingerprint}\n  of its key +[0-9a-f]{64}\n`));
+    expect(out).toMatch(/^certs\/ca\.crt\n  identity +O=kvorum shop, CN=authority\n/);
+    expect(out).toMatch(new RegExp(`\n  SHA-256 +${fingerprint}\n  key SHA-256 +[0-9a-f]{64}\n`));
     expect(out).toMatch(/\n  hosts +localhost, 127.0.0.1, ::1\n/);
-    expect(out).toMatch(/\n  who +kvorum:\/\/shop\/node\/n1\n  issuer +O=kvorum shop, CN=authority\n/);
+    expect(out).toMatch(/\n  identity +kvorum:\/\/shop\/node\/n1\n  issuer +O=kvorum shop, CN=authority\n/);
     expect(out).toMatch(/\n  valid +\d{4}-\d\d-\d\d to \d{4}-\d\d-\d\d, 40 days left\n/);
     const reports = await certJson('show', 'certs');
     expect(reports).toMatchObject([{ file: 'certs/ca.crt' }, { file: 'certs/node-n1.crt', fingerprint }]);
@@ -516,7 +515,9 @@ describe('what certificates say', () => {
     } finally {
       server.close();
     }
-    await expect(cert('show', '127.0.0.1:1')).rejects.toThrow('shows no certificate: connect ECONNREFUSED');
+    await expect(cert('show', '127.0.0.1:1')).rejects.toThrow(
+      'certificate from 127.0.0.1:1: connect ECONNREFUSED',
+    );
   });
 
   test('is followed by a warning when they end within 30 days, or have ended', async () => {
@@ -524,13 +525,11 @@ describe('what certificates say', () => {
     await cert('node', 'n1', '--days', '40');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 11 * dayMs });
     const { words } = await cert('show');
-    expect(words).toMatch(
-      /^warning: certs\/node-n1\.crt ends on .{10}: kvorum cert renew makes another one\n$/,
-    );
+    expect(words).toMatch(/^warning: certs\/node-n1\.crt expires on .{10}: kvorum cert renew renews it\n$/);
     vi.setSystemTime(Date.now() + 31 * dayMs);
     const { out, words: later } = await cert('show');
     expect(later).toMatch(/^warning: certs\/ca.crt ends on .{10}: kvorum cert rotate replaces it$/m);
-    expect(later).toMatch(/^warning: certs\/node-n1.crt has ended on .{10}: /m);
+    expect(later).toMatch(/^warning: certs\/node-n1.crt expired on .{10}: /m);
     expect(out).toMatch(/\d, ended$/m);
   });
 });

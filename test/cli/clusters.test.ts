@@ -84,7 +84,7 @@ describe('a cluster that is named', () => {
     save({ shop: { endpoints: ['a:1'], cert: 'own.crt', user: 'orders' } });
     expect(await flagsOf('--cluster-name', 'shop')).toMatchObject({ cert: join(folder, 'own.crt') });
     save({ shop: { endpoints: ['a:1'], cert: 'own.crt', user: 'stock' } });
-    const words = /clusters.json: shop.user is stock, and .*own.crt is that of user orders$/;
+    const words = /clusters.json: shop.user is stock, but .*own.crt identifies user orders$/;
     await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(words);
     expect(await flagsOf('--cluster-name', 'shop', '--cert', 'b')).toMatchObject({ cert: 'b' });
   });
@@ -101,11 +101,15 @@ describe('a file that is wrong', () => {
     ['no object', /clusters.json: shop must be an object; its fields are endpoints, ca/, { shop: 'db1:1' }],
     ['a misspelt field', /: shop has no field certificate; the fields are/, { shop: { certificate: 'a' } }],
     ['no endpoints', /: shop.endpoints must be an array of host:port$/, { shop: {} }],
-    ['an empty list', /: shop.endpoints is wrong: .*at least one/, { shop: { endpoints: [] } }],
-    ['a wrong port', /: shop.endpoints is wrong: "a:0" is not/, { shop: { endpoints: ['a:1', 'a:0'] } }],
-    ['a number', /: shop.ca must be text, and not empty$/, { shop: { ...shop, ca: 1 } }],
+    ['an empty list', /: shop.endpoints is invalid: .*at least one/, { shop: { endpoints: [] } }],
+    ['a wrong port', /: shop.endpoints is invalid: "a:0" is not/, { shop: { endpoints: ['a:1', 'a:0'] } }],
+    ['a number', /: shop.ca must be a non-empty string$/, { shop: { ...shop, ca: 1 } }],
     ['a key itself', /: shop.key must be the path of a file/, { shop: { ...shop, key } }],
-    ['a user without a proof', /: shop.user needs cert/, { shop: { endpoints: ['a:1'], user: 'orders' } }],
+    [
+      'a user without a proof',
+      /: shop.user requires the field cert/,
+      { shop: { endpoints: ['a:1'], user: 'orders' } },
+    ],
     [
       'a proof that is not there',
       /: shop.cert cannot be read: ENOENT/,
@@ -121,7 +125,7 @@ describe('a file that is wrong', () => {
 
   test('or not there, with what to write', async () => {
     await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(
-      /^there is no .*clusters.json .*endpoints/,
+      /clusters.json does not exist: .*endpoints/,
     );
   });
 
@@ -134,7 +138,9 @@ describe('a file that is wrong', () => {
   test.skipIf(process.getuid === undefined)('or for others to write', async () => {
     for (const mode of [0o664, 0o646]) {
       save({ shop }, mode);
-      await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(/written by others.* chmod go-w /);
+      await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(
+        /writable by other users.* chmod go-w /,
+      );
     }
   });
 });

@@ -37,17 +37,17 @@ test.each([
   ['{"key":"a","value":"1",}', 24, 'a name in quotes'],
   ["{'key':'a'}", 2, 'a name in quotes'],
   ['{"key":"a","value":{"b":1}}', 20, 'text in quotes, or a number'],
-  ['{"key":"a","value":"1"} x', 25, 'nothing behind the object'],
-  ['["a","1"]', 1, 'must be an object'],
-  ['', 1, 'must be an object'],
-  ['{"key":"a","vaule":"1"}', 12, 'no field "vaule"'],
-  ['{"key":"a","key":"b","value":"1"}', 12, 'a "key" already'],
-  ['{"key":"a","value":"1","valueBase64":"MQ=="}', 38, 'a "value" already'],
-  ['{"key":"a"}', 1, 'no "value"'],
+  ['{"key":"a","value":"1"} x', 25, 'expected the end of the line'],
+  ['["a","1"]', 1, 'expected an object'],
+  ['', 1, 'expected an object'],
+  ['{"key":"a","vaule":"1"}', 12, 'unknown field "vaule"'],
+  ['{"key":"a","key":"b","value":"1"}', 12, 'duplicate field "key"'],
+  ['{"key":"a","value":"1","valueBase64":"MQ=="}', 38, 'duplicate field "value"'],
+  ['{"key":"a"}', 1, 'missing "value"'],
   ['{"key":"a","value":1}', 20, 'must be text'],
   ['{"key":"","value":"1"}', 8, 'must not be empty'],
-  ['{"key":"a","value":"\\ud800"}', 20, 'half of a character'],
-  ['{"key":"a","valueBase64":"M?"}', 26, 'is no base64'],
+  ['{"key":"a","value":"\\ud800"}', 20, 'unpaired surrogate'],
+  ['{"key":"a","valueBase64":"M?"}', 26, 'is not valid base64'],
   ['{"key":"a","value":"1","modRevision":0}', 38, 'at least 1'],
   [`{"key":"${'k'.repeat(4_097)}","value":"1"}`, 8, 'its limit is 4096'],
 ])('%s', (line, column, words) => {
@@ -86,7 +86,7 @@ test('a value that is too large is named with its place, however large', async (
   // The longest line that is right.
   await read(1_048_576, '\0');
   await expect(read(7_300_000)).rejects.toThrow(LineFault);
-  await expect(read(9_000_000)).rejects.toThrow('file, line 1: it has more than');
+  await expect(read(9_000_000)).rejects.toThrow('file, line 1: the line is longer than');
 });
 
 test('an import that waits for its next line ends when it is interrupted', async () => {

@@ -74,7 +74,7 @@ describe('a key', () => {
 
 describe('an argument', () => {
   test.each(['case/\ufffd', '\ufffd', 'a\ud800'])('that lost bytes is refused: %j', (text) => {
-    expect(() => checkArguments(['get', text])).toThrow(/holds bytes that are not UTF-8.*\\xNN.*stdin/);
+    expect(() => checkArguments(['get', text])).toThrow(/contains bytes that are not UTF-8.*\\xNN.*stdin/);
   });
 
   test('of any other text passes', () => {

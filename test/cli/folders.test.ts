@@ -37,15 +37,17 @@ describe('a folder', () => {
 
   test.each([makeFolder, checkFolder])('is refused where a file stands', (act) => {
     expect(() => act('--out', file)).toThrow(UsageError);
-    expect(() => act('--out', file)).toThrow(`--out ${file} is a file; give a new or empty folder`);
-    expect(() => act('--out', join(file, 'x', 'y'))).toThrow(`lies below ${file}, which is a file`);
+    expect(() => act('--out', file)).toThrow(`--out ${file} is a file; give a new or empty directory`);
+    expect(() => act('--out', join(file, 'x', 'y'))).toThrow(`is under ${file}, which is a file`);
     expect(() => act('--out', join(root, 'n'.repeat(300)))).toThrow(/ENAMETOOLONG/);
     expect(readFileSync(file, 'utf8')).toBe('mine');
   });
 
   // Node's recursive mkdir never comes back from there.
   test.runIf(existsSync('/proc/self'))('is refused where nobody can make one', () => {
-    expect(() => makeFolder('--out', '/proc/xx/yy')).toThrow(/--out \/proc\/xx\/yy cannot be made: ENOENT/);
+    expect(() => makeFolder('--out', '/proc/xx/yy')).toThrow(
+      /--out \/proc\/xx\/yy cannot be created: ENOENT/,
+    );
     expect(() => checkFolder('--out', '/proc/xx')).toThrow(/--out \/proc\/xx cannot be written: ENOENT/);
   });
 });

@@ -243,7 +243,7 @@ test('waits while a cluster has no majority', async () => {
   to.kill(b);
   const revision = await change(source, 5, 'nobody there');
   await from.waitFor(() => running.mirror.progress()?.trouble !== undefined, { timeoutMs: 60_000 });
-  expect(running.mirror.progress()?.trouble).toContain('the target does not answer');
+  expect(running.mirror.progress()?.trouble).toContain('the target is not responding');
   to.restart(a);
   to.restart(b);
   await pair.reached(running, revision);

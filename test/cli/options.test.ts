@@ -98,7 +98,8 @@ describe('parsing', () => {
       'bench',
     ]);
     for (const [name, { flags, description }] of options) {
-      if (/<time>|<duration>/.test(flags)) expect(description, `${name} ${flags}`).toContain('ms, s or m');
+      if (/<time>|<duration>/.test(flags))
+        expect(description, `${name} ${flags}`).toContain('ms, s, m, h or d');
     }
   });
 

@@ -176,7 +176,14 @@ describe('the help', () => {
     const sim = (await createProgram(['sim'])).commands.find((command) => command.name() === 'sim');
     let text = '';
     sim?.configureOutput({ writeOut: (part) => (text += part) }).outputHelp();
-    for (const words of ['--seeds', '--replay', '--no-shrink', 'partition', 'clientPause', '10 a promise']) {
+    for (const words of [
+      '--seeds',
+      '--replay',
+      '--no-shrink',
+      'partition',
+      'clientPause',
+      '10 a safety invariant',
+    ]) {
       expect(text).toContain(words);
     }
     for (const line of text.split('\n')) expect(line).not.toMatch(/undefined/);

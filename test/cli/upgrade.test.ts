@@ -27,7 +27,7 @@ describe('what is raised', () => {
 
   test('is not decided while a node does not answer, or nobody leads', () => {
     const silent = { id: 'n2', address: 'n2:1', reachable: false };
-    const words = /no answer from n2: .*; start it$/;
+    const words = /no response from n2: .*; start it$/;
     expect(() => planOf(statusOf([node('n1'), silent]))).toThrow(words);
     expect(() => planOf({ ...statusOf([node('n1')]), leader: undefined })).toThrow(/no leader now/);
   });

@@ -22,6 +22,6 @@ test('what only leads elsewhere, as /dev/stdout does, is refused and stays', asy
   const folder = temporaryFolder();
   const path = join(folder, 'stdout');
   symlinkSync('/dev/null', path);
-  await expect(WholeFile.create(path)).rejects.toThrow(`cannot write ${path}: it is not a plain file`);
+  await expect(WholeFile.create(path)).rejects.toThrow(`cannot write ${path}: it is not a regular file`);
   expect([lstatSync(path).isSymbolicLink(), readdirSync(folder)]).toEqual([true, ['stdout']]);
 });

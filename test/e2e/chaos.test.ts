@@ -169,7 +169,7 @@ describe('kvorum chaos', () => {
     const rotation = (): FaultLine | undefined =>
       (linesOf(join(out, 'faults.jsonl')) as FaultLine[]).find(({ done }) => done === 'done');
     const { words, toNs } = await until(rotation, 'the end of a fault', running.stderr);
-    expect(words).toBe('another authority, in three steps');
+    expect(words).toBe('CA rotated in three steps');
     // Before Ctrl-C, which gives up what is under way.
     const operations = await until(() => {
       const all = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
@@ -250,7 +250,9 @@ describe('kvorum chaos', () => {
     const endpoints = ['--endpoints', cluster.endpoints.join(',')];
     const result = await runCommand(['chaos', ...endpoints, '--seconds', '8', '--seed', '2', '--out', out]);
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
-    expect(result.stderr).toContain('its processes and the links between its nodes are left alone');
+    expect(result.stderr).toContain(
+      'no faults are injected into its processes or the links between its nodes',
+    );
     expect(cluster.nodes.map(({ id }) => cluster.pid(id))).toEqual(pids);
     expect((await client.get('mine'))?.text()).toBe('stays');
     await agreedStatus(client);
@@ -263,11 +265,11 @@ describe('kvorum chaos', () => {
     [['--nodes', '4'], 'It must be 3 or 5'],
     [['--minutes', '1', '--seconds', '10'], 'give --minutes or --seconds, not both'],
     [['--endpoints', '127.0.0.1:1', '--faults', 'kill'], 'needs nodes that chaos has started itself'],
-    [['--endpoints', '127.0.0.1:1', '--nodes', '3'], '--nodes is for a cluster that chaos starts'],
+    [['--endpoints', '127.0.0.1:1', '--nodes', '3'], '--nodes applies to a cluster that chaos starts'],
     [['--seed', '-1'], 'It must be a whole number'],
     [['--out', '.'], 'is not empty'],
-    [['--out', commandPath], 'kvorum.js is a file; give a new or empty folder'],
-    [['--minutes', '0'], 'from 1 to 180; for less there is --seconds'],
+    [['--out', commandPath], 'kvorum.js is a file; give a new or empty directory'],
+    [['--minutes', '0'], 'from 1 to 180; use --seconds for a shorter run'],
     [['--minutes', '181'], 'from 1 to 180: all operations are kept in memory'],
   ])('%j is refused with words', async (flags, words) => {
     const result = await runCommand(['chaos', ...flags]);
@@ -278,7 +280,7 @@ describe('kvorum chaos', () => {
 
   test.each([
     ['by itself', 1, /load process c\d ended with SIGKILL/],
-    ['while the run is cut short', 130, /stopping; what there is will be checked/],
+    ['while the run is cut short', 130, /stopping; the history so far will be checked/],
   ])('a load process that ends %s', async (when, expected, words) => {
     const out = join(temporaryFolder(), 'out');
     const running = startCommand([

@@ -188,9 +188,9 @@ describe('keys that are not text', () => {
   test('are refused as raw bytes, which Node makes equal, and stay apart as \\xNN', async () => {
     const raw = await inShell("kvorum put $'raw/\\xff' one");
     expect(raw).toMatchObject({ code: 2, stdout: '' });
-    expect(raw.stderr).toMatch(/holds bytes that are not UTF-8/);
+    expect(raw.stderr).toMatch(/contains bytes that are not UTF-8/);
     const value = await inShell("kvorum put raw/value $'\\xfe'");
-    expect(value.stderr).toMatch(/give a value through stdin/);
+    expect(value.stderr).toMatch(/give - and pass it on stdin/);
     expect((await kvorum(['put', 'raw/\\xff', 'one'])).code).toBe(0);
     expect((await kvorum(['put', 'raw/\\xfe', 'two'])).code).toBe(0);
     expect((await kvorum(['get', 'raw/\\xff'])).stdout).toBe('one');
@@ -347,7 +347,7 @@ describe('upgrade', () => {
     expect(stdout).toMatch(/knows up to/);
     const { max } = formatLevels;
     expect(stdout).toContain(
-      `the cluster is at format level ${max}, the highest that all of its nodes know\n`,
+      `the cluster is at format level ${max}, the highest that all of its nodes support\n`,
     );
     const json = await runUntil(['upgrade', '--json'], { environment });
     expect(JSON.parse(json.stdout)).toEqual({ formatLevel: max, raised: false });
@@ -387,7 +387,7 @@ describe('errors with --json', () => {
     expect(code).toBe(130);
     expect(JSON.parse(stdout)).toMatchObject({ interrupted: true });
     expect(JSON.parse(stderr.trim().split('\n').at(-1) ?? '')).toEqual({
-      error: { code: 'INTERRUPTED', message: 'ended by Ctrl-C', exitCode: 130 },
+      error: { code: 'INTERRUPTED', message: 'interrupted by Ctrl-C', exitCode: 130 },
     });
   });
 
@@ -503,7 +503,7 @@ describe('bench', () => {
     const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '2s'];
     const { code, stdout, stderr } = await runUntilHeard(['bench', ...where]);
     expect({ code, stdout }).toEqual({ code: 5, stdout: '' });
-    expect(stderr).toMatch(/error UNAVAILABLE: no request was answered for 2 s while .*ECONNREFUSED/);
+    expect(stderr).toMatch(/error UNAVAILABLE: no request succeeded for 2 s while .*ECONNREFUSED/);
   });
 
   test('measures a given cluster and prints one JSON document', async () => {

@@ -224,7 +224,7 @@ describe('elect', () => {
     await untilSays(candidate, /term \d+\nterm \d+\n/);
     candidate.child.stdin?.write('\n');
     const { code, stdout, stderr } = await candidate.result;
-    expect({ code, stderr }).toEqual({ code: 3, stderr: 'the term of boss is over; it stands again\n' });
+    expect({ code, stderr }).toEqual({ code: 3, stderr: 'lost the leadership of boss; campaigning again\n' });
     const [first, second] = numbersIn(stdout);
     await untilSays(
       observer,
@@ -292,14 +292,14 @@ describe('lease', () => {
 });
 
 test.each([
-  ['--lease and --ttl exclude each other', 'put a 1 --lease 3 --ttl 5s'],
+  ['--lease cannot be used with --ttl', 'put a 1 --lease 3 --ttl 5s'],
   ['It must be the key of a lock, @ and its token', 'put a 1 --guard jobs/1f'],
   ['1000 .. 2592000000', 'put a 1 --ttl 1ms'],
   ['shared and places exclude each other', 'lock a --shared --places 2'],
-  ['what begins with a hyphen goes behind --', 'lock a sleep -x'],
+  ['put -- before arguments that start with a hyphen', 'lock a sleep -x'],
   ['cannot run no-such-program', 'lock a -- no-such-program'],
   ['the name has 4090 bytes, its limit is', `lock ${'x'.repeat(4_090)}`],
-  ['--observe only looks', 'elect a --observe --value b'],
+  ['--observe cannot be used with', 'elect a --observe --value b'],
   ['It must be a whole number', 'lease keep x'],
   ["unknown command 'lend'", 'lease lend'],
 ])('wrong input: %s', async (words, line) => {

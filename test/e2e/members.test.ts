@@ -221,7 +221,7 @@ test('what cannot be is refused with words that say what to do, and disturbs not
   const file = cluster.folderOf('secure.json');
   writeFileSync(file, JSON.stringify({ name: 'shop', tls: {}, members: [{ id: 'n4', address: isFree }] }));
   const unproved = await refused('unproved', join('n4', isFree, ['--cluster', file]));
-  expect(unproved).toContain('give the certificate of a user as well (KVORUM_CA');
+  expect(unproved).toContain('also give a user certificate (KVORUM_CA');
   expect((await other.change('remove', 'n1')).stderr).toContain('let another one join first');
 
   // What was refused is done right on the same folder, as the words advise.

@@ -55,7 +55,7 @@ test('the commands of docs/operations.md mirror a cluster and switch over', asyn
 
   await client.put('users/last', '1');
   const { code, stderr } = await runCommand(switchOver, { environment });
-  expect([code, stderr]).toEqual([0, expect.stringContaining('a cluster of its own now') as string]);
+  expect([code, stderr]).toEqual([0, expect.stringContaining('is now an independent cluster') as string]);
   expect(await stateOf(target.client, 'users/')).toEqual(await stateOf(client, 'users/'));
   const mistaken = await runCommand(mirror, { environment });
   expect([mistaken.code, mistaken.stderr]).toEqual([4, expect.stringContaining('--overwrite') as string]);

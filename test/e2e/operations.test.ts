@@ -52,7 +52,7 @@ describe('an export', () => {
     await client.put('x/leased', '1', { lease });
     const { revision } = await client.put('y', '1');
     const exported = await kvorum(['export', 'all.ndjson'], { cwd });
-    const said = `4 keys at revision ${revision}; 1 that end with a lease`;
+    const said = `4 keys at revision ${revision}; skipped 1 attached to a lease`;
     expect([exported.code, exported.stderr]).toEqual([0, expect.stringContaining(said) as string]);
     await lease.revoke();
     await client.delete({ start: '' });
@@ -80,7 +80,7 @@ describe('an export', () => {
       4,
       expect.stringContaining('wrote 1 key, 0') as string,
     ]);
-    expect(unchanged.stderr).toContain('left as it is: c/b');
+    expect(unchanged.stderr).toContain('skipped: c/b');
     expect([await read('c/a'), await read('c/b'), await read('c/c')]).toEqual([
       '2',
       'by somebody else',
@@ -135,5 +135,5 @@ test('the commands of docs/operations.md do what they say', async () => {
     expect([parts, code, stderr]).toEqual([parts, 0, expect.anything()]);
     last = stdout;
   }
-  expect(last).toMatch(/hold the same|holds the most/);
+  expect(last).toMatch(/are equally up to date|is the most up to date/);
 });

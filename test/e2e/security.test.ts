@@ -37,7 +37,9 @@ test('the commands of docs/security.md make a cluster with certificates', async 
   }
   expect(told.at(-1)).toBe('hello');
   const principal = 'kvorum://shop/user/orders';
-  expect((await runCommand(['status'], { environment })).stdout).toContain(`\nasked as ${principal}\n`);
+  expect((await runCommand(['status'], { environment })).stdout).toContain(
+    `\nauthenticated as ${principal}\n`,
+  );
   const { stdout } = await runCommand(['status', '--json'], { environment });
   expect(JSON.parse(stdout)).toMatchObject({ principal });
 });

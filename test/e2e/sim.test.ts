@@ -102,11 +102,27 @@ describe('is refused', () => {
     ['too many nodes', ['--nodes', '8'], [/1 to 7/]],
     ['no minutes', ['--minutes', '0'], [/--minutes/]],
     ['messages without a replay', ['--messages'], [/--replay/]],
-    ['a replay of many seeds', ['--replay', '7', '--seeds', '3'], [/--replay.*not with --seeds/]],
-    ['a replay with a first seed', ['--replay', '7', '--seed', '1'], [/--replay.*not with --seed\b/]],
-    ['a replay with a time', ['--replay', '7', '--minutes', '1'], [/--replay.*not with --minutes/]],
-    ['a plan file with nodes', ['--replay', 'a.json', '--nodes', '3'], [/--replay a.json.*not with --nodes/]],
-    ['a plan file with faults', ['--replay', 'a.json', '--faults', 'kill'], [/--replay.*not with --faults/]],
+    ['a replay of many seeds', ['--replay', '7', '--seeds', '3'], [/--replay.*cannot be used with --seeds/]],
+    [
+      'a replay with a first seed',
+      ['--replay', '7', '--seed', '1'],
+      [/--replay.*cannot be used with --seed\b/],
+    ],
+    [
+      'a replay with a time',
+      ['--replay', '7', '--minutes', '1'],
+      [/--replay.*cannot be used with --minutes/],
+    ],
+    [
+      'a plan file with nodes',
+      ['--replay', 'a.json', '--nodes', '3'],
+      [/--replay a.json.*cannot be used with --nodes/],
+    ],
+    [
+      'a plan file with faults',
+      ['--replay', 'a.json', '--faults', 'kill'],
+      [/--replay.*cannot be used with --faults/],
+    ],
     ['to shrink and not to', ['--no-shrink', '--shrink'], [/--shrink or --no-shrink, not both/]],
     [
       'a trace that cannot be written',

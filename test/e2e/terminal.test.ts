@@ -88,11 +88,11 @@ describe.runIf(hasTerminals)('on a terminal', () => {
     // On a stalled machine the first leader can lose its role before the key is pressed, and then win again.
     const first = /3 nodes, leader (n\d)/.exec(dev.stdout())?.[1];
     expect(first).toBeDefined();
-    const successor = `((?!${first})n\\d leads after|${first} leads as before)`;
+    const successor = `((?!${first})n\\d is the leader after|${first} is still the leader)`;
     await untilSays(dev, new RegExp(`${leader} ended by SIGKILL; r starts it again[^]*${successor}`));
-    expect(dev.stdout()).not.toContain(`${leader} leads`);
+    expect(dev.stdout()).not.toMatch(new RegExp(`${leader} is (still )?the leader`));
     press('r');
-    await untilSays(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d leads`));
+    await untilSays(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d is the leader`));
     const table = await until(async () => {
       const shown = await answerTo('s', /\d of 3 nodes reachable/);
       // What a node says meanwhile, as of a slow disk, is no line of the table.

@@ -57,7 +57,7 @@ describe('watch', () => {
     expect(stdout).toBe(
       `${revision}\tlines/a\tone\\ntwo\told\n${revision + 1}\tlines/a\t\\deleted\tone\\ntwo\n`,
     );
-    const [, from = ''] = /\ngo on with --from (\d+)\n$/.exec(stderr) ?? [];
+    const [, from = ''] = /\nresume with --from (\d+)\n$/.exec(stderr) ?? [];
     expect(Number(from)).toBeGreaterThan(revision + 1);
     expect(Number(from)).toBeLessThanOrEqual(elsewhere.revision + 1);
 
@@ -84,7 +84,7 @@ describe('watch', () => {
     ]);
     expect(documentsOf(stderr)).toEqual([
       { from: next + 1 },
-      { error: { code: 'INTERRUPTED', message: 'ended by Ctrl-C', exitCode: 130 } },
+      { error: { code: 'INTERRUPTED', message: 'interrupted by Ctrl-C', exitCode: 130 } },
     ]);
   });
 
@@ -138,7 +138,7 @@ describe('watch --exec', () => {
     );
     expect(code).toBe(1);
     expect(stderr).toMatch(
-      `go on with --from ${revision + 4}\n` +
+      `resume with --from ${revision + 4}\n` +
         `the command ended with exit code 1 for the put of run/last at revision ${revision + 4}\n`,
     );
   });
@@ -154,17 +154,17 @@ describe('watch --exec', () => {
     const { code, stdout, stderr } = await endAfter(watch, /done/);
     expect(stdout.trim()).toMatch(/^300000\s+done$/);
     expect(code).toBe(130);
-    expect(stderr).toContain(`go on with --from ${revision}\n`);
+    expect(stderr).toContain(`resume with --from ${revision}\n`);
   });
 });
 
 describe('wrong input', () => {
   test.each([
-    ['a key and a range', ['a', '--prefix', 'b'], 'name a key, or a range'],
+    ['a key and a range', ['a', '--prefix', 'b'], 'give either a key or a range'],
     ['revision 0', ['--from', '0'], 'a whole number of at least 1'],
-    ['two beginnings', ['--from', '3', '--current'], '--current and --from exclude each other'],
+    ['two beginnings', ['--from', '3', '--current'], '--current cannot be used with --from'],
     ['no command', ['--exec', ' '], '--exec needs a command'],
-    ['a prefix and an end', ['--prefix', 'a', '--end', 'b'], '--prefix does not go together'],
+    ['a prefix and an end', ['--prefix', 'a', '--end', 'b'], '--prefix cannot be used with'],
     ['two keys', ['a', 'b'], 'too many arguments'],
     ['a key that is too long', ['x'.repeat(5_000)], '4096'],
   ])('%s', async (_name, parts, words) => {
@@ -193,9 +193,9 @@ test('a watch says when no node knows what is newest, and goes on', async () => 
   const watch = startWatch('--prefix', 'stalled/');
   await untilSays(watch, /watching/);
   await Promise.all(['n1', 'n2'].map((node) => cluster.stop(node)));
-  await untilSays(watch, /no node knows/);
+  await untilSays(watch, /waiting for an up-to-date node/);
   cluster.startAll();
   const { revision } = await client.put('stalled/a', '1');
-  const { stdout } = await endAfter(watch, /goes on[^]*stalled|stalled[^]*goes on/);
+  const { stdout } = await endAfter(watch, /has resumed[^]*stalled\/a|stalled\/a[^]*has resumed/);
   expect(stdout).toBe(`${revision}\tstalled/a\t1\n`);
 });

@@ -60,7 +60,9 @@ test('no flag makes a node the smallest of a list of its own', async () => {
     const place = await placeOf({ ...flags, ...more }, signal);
     expect(() => place.readCluster()).toThrow('--restore needs a --cluster file that lists a');
   }
-  await expect(placeOf({ ...flags, join: '127.0.0.1:7401' }, signal)).rejects.toThrow('--restore begins');
+  await expect(placeOf({ ...flags, join: '127.0.0.1:7401' }, signal)).rejects.toThrow(
+    '--restore cannot be used with --join',
+  );
 });
 
 test.each([

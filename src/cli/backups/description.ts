@@ -21,9 +21,10 @@ export function clusterOf({ clusterName, clusterId }: BackupHeader): string {
 /** All there is to say, a line for each kind of fact. */
 export function factsOf({ bytes, header, totals }: ReadBackup, nowMs: number): string[] {
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
-  const from = source === 'member' ? `node ${nodeId}, which was running` : `the folder of node ${nodeId}`;
+  const from =
+    source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;
   const history = currentOnly
-    ? 'none: each key as it was then'
+    ? 'none: current values only'
     : compactedRevision === 0
       ? 'from the first revision on'
       : `from revision ${compactedRevision} on`;
@@ -41,7 +42,7 @@ export function factsOf({ bytes, header, totals }: ReadBackup, nowMs: number): s
     ['format level', String(formatLevel)],
     ['size', formatBytes(bytes)],
   ];
-  rows.push(['holds', totals === undefined ? 'was not read: kvorum backup verify does' : contentsOf(totals)]);
+  rows.push(['holds', totals === undefined ? 'not read (run kvorum backup verify)' : contentsOf(totals)]);
   return alignColumns(rows);
 }
 
@@ -50,8 +51,12 @@ function uncommittedRows({ source, index, commitIndex }: BackupHeader): string[]
   const open = index - commitIndex;
   if (open === 0) return [['committed', 'all of it, as far as the node knew']];
   const entries = open === 1 ? 'the last entry' : `the last ${open} entries`;
-  const meaning = 'its writes may never have been acknowledged';
-  return [['committed', `up to entry ${commitIndex}; of ${entries} it is not known, and ${meaning}`]];
+  return [
+    [
+      'committed',
+      `up to entry ${commitIndex}; ${entries} may be uncommitted, with writes that were never acknowledged`,
+    ],
+  ];
 }
 
 export function contentsOf({ versions, deletions, bytes }: BackupTotals): string {

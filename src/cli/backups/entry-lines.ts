@@ -74,17 +74,17 @@ function bytesOf(
   const [plain, packed] = [fields.get(name), fields.get(`${name}Base64`)];
   const field = plain ?? packed;
   if (field === undefined) {
-    throw new LineFault(1, `there is no "${name}": text, or bytes as base64 in "${name}Base64"`);
+    throw new LineFault(1, `missing "${name}": give text in "${name}" or base64 in "${name}Base64"`);
   }
   if (plain !== undefined && packed !== undefined) {
-    throw new LineFault(packed.column, `there is a "${name}" already`);
+    throw new LineFault(packed.column, `duplicate field "${name}"`);
   }
   const { value, column } = field;
   if (typeof value !== 'string') throw new LineFault(column, `the ${name} must be text`);
-  if (/\p{Surrogate}/u.test(value)) throw new LineFault(column, `the ${name} has half of a character`);
+  if (/\p{Surrogate}/u.test(value)) throw new LineFault(column, `the ${name} contains an unpaired surrogate`);
   const bytes = Buffer.from(value, packed === undefined ? 'utf8' : 'base64');
   if (packed !== undefined && bytes.toString('base64').replace(/=+$/, '') !== value.replace(/=+$/, '')) {
-    throw new LineFault(column, `"${name}Base64" is no base64`);
+    throw new LineFault(column, `"${name}Base64" is not valid base64`);
   }
   try {
     check(bytes);
@@ -106,7 +106,7 @@ class LineReader {
 
   fields(): Map<FieldName, Field> {
     const fields = new Map<FieldName, Field>();
-    this.expect('{', 'a line must be an object, such as {"key":"a","value":"1"}');
+    this.expect('{', 'an object such as {"key":"a","value":"1"}');
     if (this.next('}')) return this.end(fields);
     do {
       const { value: given, column } = this.value('a name in quotes');
@@ -114,10 +114,10 @@ class LineReader {
       if (name === undefined) {
         throw new LineFault(
           column,
-          `there is no field ${JSON.stringify(given)}; there are ${fieldNames.join(', ')}`,
+          `unknown field ${JSON.stringify(given)}; the fields are ${fieldNames.join(', ')}`,
         );
       }
-      if (fields.has(name)) throw new LineFault(column, `there is a "${name}" already`);
+      if (fields.has(name)) throw new LineFault(column, `duplicate field "${name}"`);
       this.expect(':', 'a colon');
       fields.set(name, this.value('text in quotes, or a number'));
     } while (this.next(','));
@@ -127,7 +127,7 @@ class LineReader {
 
   private end(fields: Map<FieldName, Field>): Map<FieldName, Field> {
     this.take(space);
-    if (this.at < this.line.length) throw this.fault('nothing behind the object');
+    if (this.at < this.line.length) throw this.fault('the end of the line');
     return fields;
   }
 
@@ -159,7 +159,9 @@ class LineReader {
 
   private fault(expected: string): LineFault {
     const found =
-      this.at < this.line.length ? JSON.stringify(this.line.slice(this.at, this.at + 10)) : 'its end';
-    return new LineFault(this.at + 1, `${expected} was expected, and there is ${found}`);
+      this.at < this.line.length
+        ? JSON.stringify(this.line.slice(this.at, this.at + 10))
+        : 'the end of the line';
+    return new LineFault(this.at + 1, `expected ${expected}, found ${found}`);
   }
 }

@@ -48,7 +48,7 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
   }
   const facts = { revision: entries.revision ?? 0, keys: written, leftOut: left };
   if (json) return say(jsonOf(facts));
-  const others = left === 0 ? '' : `; ${left} that end with a lease were left out (--leased takes them too)`;
+  const others = left === 0 ? '' : `; skipped ${left} attached to a lease (--leased includes them)`;
   say(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 

@@ -70,8 +70,7 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
     }
   } catch (error) {
     progress?.end();
-    const rest = 'the same command goes on there';
-    if (through > 0 && !json) say(`stopped after line ${through}: ${rest}`);
+    if (through > 0 && !json) say(`stopped after line ${through}: run the same command to resume`);
     throw error;
   } finally {
     progress?.end();
@@ -104,8 +103,8 @@ async function raiseTo(client: KvorumClient, wanted: number, options: ImportOpti
 }
 
 function wordsOf({ written, same, left }: Counts, only: ImportOptions['only']): string {
-  const why = only === 'absent' ? 'there is another value' : 'written since the export';
-  const others = left === 0 ? '' : `, ${left} left alone (${why})`;
+  const why = only === 'absent' ? 'a different value exists' : 'written since the export';
+  const others = left === 0 ? '' : `, ${left} skipped (${why})`;
   return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} had their value already${others}`;
 }
 
@@ -148,7 +147,7 @@ async function writeBatch(
       counts.written += done.written;
       counts.same += done.same;
       counts.left += done.left;
-      if (!json) for (const key of done.leftKeys) say(`left as it is: ${escapeKey(key)}`);
+      if (!json) for (const key of done.leftKeys) say(`skipped: ${escapeKey(key)}`);
       return;
     } catch (error) {
       // Looking again tells what became of it: what was written has its value.
@@ -188,7 +187,7 @@ async function* entriesOf({ file, only, signal }: ImportOptions): AsyncGenerator
     try {
       const entry = parseEntryLine(line);
       if (only === 'unchanged' && entry.modRevision === undefined) {
-        throw new LineFault(1, 'there is no "modRevision", which --if-unchanged compares');
+        throw new LineFault(1, 'missing "modRevision", which --if-unchanged requires');
       }
       yield { ...entry, number };
     } catch (error) {

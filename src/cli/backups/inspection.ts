@@ -23,7 +23,9 @@ export interface VerifyFlags extends InspectFlags {
 export async function verify(files: readonly string[], flags: VerifyFlags): Promise<void> {
   const { json = false, rehearse } = flags;
   if (rehearse !== undefined && !existsSync(rehearse)) {
-    throw new UsageError(`--rehearse ${rehearse} does not exist: name a folder with room for all the data`);
+    throw new UsageError(
+      `--rehearse ${rehearse} does not exist: give a directory with enough space for all the data`,
+    );
   }
   const whole: ReadBackup[] = [];
   for (const file of files) {
@@ -40,8 +42,8 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
   }
   await tell(whole, json);
   if (json || whole.length === 0) return;
-  const words = whole.length === 1 ? 'every byte of it is' : 'every byte of these is';
-  await writeLine(`${words} as it was written${rehearse === undefined ? '' : ', and it can be restored'}`);
+  const words = whole.length === 1 ? 'the backup is intact' : 'these backups are intact';
+  await writeLine(`${words}${rehearse === undefined ? '' : ' and can be restored'}`);
 }
 
 /** False: the user has ended it. */
@@ -115,7 +117,7 @@ async function readBackup(file: string, isWhole: boolean, isShown: boolean): Pro
   } finally {
     progress?.end();
   }
-  if (found === undefined) throw new Error('a backup that is whole has no header');
+  if (found === undefined) throw new Error('a complete backup has no header');
   return { file, bytes, ...found };
 }
 

@@ -25,7 +25,7 @@ export function rankingLines(clusters: readonly (readonly ReadBackup[])[]): stri
   return clusters.flatMap((backups, at) => {
     const [best] = backups;
     if (best === undefined || clusters.length === 1) return rankingOf(backups);
-    return [...(at === 0 ? [] : ['']), `of the cluster ${clusterOf(best.header)}:`, ...rankingOf(backups)];
+    return [...(at === 0 ? [] : ['']), `cluster ${clusterOf(best.header)}:`, ...rankingOf(backups)];
   });
 }
 
@@ -47,14 +47,13 @@ function verdictLines(backups: readonly ReadBackup[]): string[] {
   const end = `entry ${index} of term ${term}, revision ${revision}`;
   const equal = backups.filter(({ header }) => compare(header, best.header) === 0);
   const names = equal.map(({ file }) => file).join(', ');
-  const fact = equal.length > 1 ? `${names} hold the same` : `${names} holds the most`;
+  const fact = equal.length > 1 ? `${names} are equally up to date` : `${names} is the most up to date`;
   const lines = [`${fact}: up to ${end}.`];
   const sameEnd = next.header.term === term && next.header.index === index;
-  if (equal.length === 1 && sameEnd) lines.push('Others end there too, but have no history.');
-  lines.push('What was written after that is in none of them.');
+  if (equal.length === 1 && sameEnd) lines.push('Other backups end at the same entry, but have no history.');
+  lines.push('Later writes are in none of these backups.');
   if (commitIndex < index) {
-    const open = `Of what came after entry ${commitIndex} it is not known whether it was acknowledged`;
-    lines.push(`${open}: a restore keeps it.`);
+    lines.push(`Entries after ${commitIndex} may never have been acknowledged: a restore keeps them.`);
   }
   return lines;
 }

@@ -33,7 +33,7 @@ export interface SaveOptions {
 /** Throws `UsageError` for a target that cannot be one, before anything is asked of a node. */
 export function checkTarget(file: string | undefined): void {
   if (file === '-' && process.stdout.isTTY) {
-    throw new UsageError('a backup is no text for a terminal: name a file, or send it through a pipe');
+    throw new UsageError('cannot write a binary backup to a terminal: give a file name, or pipe the output');
   }
 }
 
@@ -81,9 +81,10 @@ export async function saveFolder(
   await save(source, options);
   if (json) return;
   const { term, index, commitIndex } = source.header;
-  say(`its log ends with entry ${index} of term ${term}; it knew of ${commitIndex} to be committed`);
-  if (source.isBehind) say('its disk was damaged, and it had not got everything back from the others');
-  say('of several nodes: kvorum backup verify FILES says which one holds the most');
+  say(`the node's log ends with entry ${index} of term ${term}; its commit index is ${commitIndex}`);
+  if (source.isBehind)
+    say("the node's disk was corrupt, and its repair from the other members had not finished");
+  say("to find the most up-to-date of several nodes' backups, run kvorum backup verify FILES");
 }
 
 /**

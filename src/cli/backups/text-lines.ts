@@ -18,7 +18,7 @@ export async function* linesOf(source: AsyncIterable<unknown>, name: string): As
     try {
       return decoder.decode(bytes);
     } catch {
-      throw new UsageError(`${name}, line ${number}: this is no text in UTF-8; save the file as that`);
+      throw new UsageError(`${name}, line ${number}: invalid UTF-8; save the file as UTF-8`);
     }
   };
   let parts: Buffer[] = [];
@@ -35,7 +35,7 @@ export async function* linesOf(source: AsyncIterable<unknown>, name: string): As
       parts.push(chunk.subarray(from));
       bytes += chunk.length - from;
       if (bytes > lineBytesMax) {
-        throw new UsageError(`${name}, line ${number + 1}: it has more than ${lineBytesMax} bytes`);
+        throw new UsageError(`${name}, line ${number + 1}: the line is longer than ${lineBytesMax} bytes`);
       }
     }
   } catch (error) {

@@ -19,7 +19,9 @@ export class WholeFile {
   static async create(path: string): Promise<WholeFile> {
     // The name is given to a new file: a device, a pipe or a link would be gone, and its reader get nothing.
     if ((await lstat(path).catch(() => undefined))?.isFile() === false) {
-      throw new UsageError(`cannot write ${path}: it is not a plain file; name one, or - for stdout`);
+      throw new UsageError(
+        `cannot write ${path}: it is not a regular file; give a regular file, or - for stdout`,
+      );
     }
     try {
       await rm(partOf(path), { force: true });
@@ -37,7 +39,7 @@ export class WholeFile {
   async finish(): Promise<void> {
     await this.#attempt(async () => {
       await this.#handle.sync();
-      if (!(await this.#isOwn())) throw new Error('another run has begun to write it meanwhile');
+      if (!(await this.#isOwn())) throw new Error('another process has started writing the same file');
       await rename(partOf(this.#path), this.#path);
       await this.#handle.close();
       await syncFolder(dirname(this.#path));
@@ -62,7 +64,7 @@ export class WholeFile {
       await action();
     } catch (cause) {
       const { message, code: errno } = cause as NodeJS.ErrnoException;
-      const advice = errno === 'ENOSPC' ? '; make some room, or write it elsewhere' : '';
+      const advice = errno === 'ENOSPC' ? '; free some disk space, or write it elsewhere' : '';
       const details = { path: this.#path, errno };
       throw new KvorumError('DISK', `cannot write ${this.#path}: ${message}${advice}`, { details, cause });
     }

@@ -66,24 +66,34 @@ export function addBenchCommand(program: Command): void {
     new Option(flags, words).argParser(integerParser(1, most)).default(preset);
   const command = program
     .command('bench')
-    .description('measure a cluster; by default a new one of three nodes on this machine');
+    .description('benchmark a cluster (by default, a temporary three-node cluster on this machine)');
   for (const option of workloadOptions()) command.addOption(option);
   command
     .addOption(
-      new Option('--endpoints <list>', 'measure this cluster; keys below bench/ are written').argParser(
+      new Option('--endpoints <list>', 'benchmark this existing cluster; writes keys under bench/').argParser(
         parseAddresses,
       ),
     )
+    .addOption(timeoutOption('fail if no request succeeds for this long', defaultCallTimeoutMs))
     .addOption(
-      timeoutOption('end with an error when nothing was answered for this long', defaultCallTimeoutMs),
+      count('--connections <count>', 'number of client connections that share the requests', 4, 1_000),
     )
-    .addOption(count('--connections <count>', 'client objects that share the requests', 4, 1_000))
-    .addOption(count('--nodes <count>', 'nodes of the own cluster', 3, membersMax))
-    .option('--data-dir <folder>', 'where the own cluster gets its temporary folder')
-    .option('--tls', 'nodes and clients of the own cluster prove who they are')
-    .option('--failover', 'instead: kill and stop the leader under writes, and report the longest pauses')
-    .addOption(count('--rounds <count>', 'kills and stops of --failover', 3, 1_000))
-    .option('--compare <file>', 'also print the ratios to an earlier run, kept with --json in this file')
+    .addOption(count('--nodes <count>', 'number of nodes in the temporary cluster', 3, membersMax))
+    .option('--data-dir <folder>', 'parent directory for the data of the temporary cluster')
+    .option('--tls', 'use mutual TLS in the temporary cluster')
+    .option(
+      '--failover',
+      'measure failover instead: kill and stop the leader under write load, and report the longest pauses',
+    )
+    .addOption(
+      count(
+        '--rounds <count>',
+        'with --failover: number of rounds, each with one kill and one graceful stop',
+        3,
+        1_000,
+      ),
+    )
+    .option('--compare <file>', 'compare with an earlier run, whose --json output is in this file')
     .option('--json', 'print one JSON document')
     .action(runBench);
 }
@@ -95,45 +105,44 @@ function workloadOptions(): Option[] {
   return [
     new Option(
       '--ops <list>',
-      'put, get (linearizable), lease (of the level leaderLease), stale (serializable, from any node), ' +
-        'mixed (get and put)',
+      'operations to measure: put, get (linearizable), lease (leaderLease reads), stale (serializable, from any node), mixed (get and put)',
     )
       .argParser(wordListParser(benchOperations))
       .default(['put', 'get', 'stale'], 'put,get,stale'),
-    new Option('--clients <list>', 'requests under way at any time, one run each')
+    new Option('--clients <list>', 'numbers of concurrent requests; one run for each')
       .argParser(integerListParser(1, 100_000))
       .default([1, 64, 1_000], '1,64,1000'),
-    new Option('--value-bytes <list>', 'sizes of values, one run each')
+    new Option('--value-bytes <list>', 'value sizes in bytes; one run for each')
       .argParser(integerListParser(1, 1_048_576))
       .default([256], '256'),
-    new Option(
-      '--distribution <name>',
-      'which keys: one after the other, any, or few of them most of the time',
-    )
+    new Option('--distribution <name>', 'how keys are chosen')
       .choices(keyDistributions)
       .default('sequential'),
-    whole('--reads <percent>', 'gets among the requests of "mixed"', 90, 0, 100),
+    whole('--reads <percent>', 'percentage of reads in the "mixed" workload', 90, 0, 100),
     new Option(
       '--rate <count>',
-      'open loop: so many requests are due each second, at most --clients under way; ' +
-        'latency counts from when each was due',
+      'open loop: requests per second, with at most --clients in flight; latency is measured from the scheduled send time',
     ).argParser(integerParser(1, 1_000_000)),
-    whole('--seconds <count>', 'length of one run', 5, 1, 3_600),
-    new Option('--total <count>', 'requests of one run, instead of --seconds').argParser(integerParser(1)),
-    whole('--warm-up <seconds>', 'before each run, not counted', 1, 1, 3_600),
+    whole('--seconds <count>', 'duration of each run', 5, 1, 3_600),
+    new Option('--total <count>', 'number of requests in each run, instead of --seconds').argParser(
+      integerParser(1),
+    ),
+    whole('--warm-up <seconds>', 'unmeasured warm-up time before each run', 1, 1, 3_600),
     whole('--keys <count>', 'size of the key space', 100_000, 1, 99_999_999),
   ];
 }
 
 async function runBench(flags: BenchFlags): Promise<void> {
   if (flags.failover && flags.endpoints !== undefined) {
-    throw new UsageError('--failover kills nodes: it runs on a cluster of its own, without --endpoints');
+    throw new UsageError('--failover kills nodes, so it cannot be used with --endpoints');
   }
   if (flags.failover && flags.compare !== undefined) {
-    throw new UsageError('--compare compares workloads, and --failover has none');
+    throw new UsageError('--compare cannot be used with --failover, which has no workloads to compare');
   }
   if (flags.tls === true && flags.endpoints !== undefined) {
-    throw new UsageError('--tls makes certificates for a cluster of its own, without --endpoints');
+    throw new UsageError(
+      '--tls creates certificates for a temporary cluster, so it cannot be used with --endpoints',
+    );
   }
   const earlier = flags.compare === undefined ? undefined : readReport(flags.compare);
   const own = flags.endpoints === undefined ? await startOwnCluster(flags) : undefined;
@@ -153,7 +162,7 @@ async function runBench(flags: BenchFlags): Promise<void> {
       : await measureLoads(flags, first, connections);
     if (earlier !== undefined) {
       for (const difference of differences(earlier, report))
-        say(`not the same as in ${flags.compare}: ${difference}`);
+        say(`the setup differs from ${flags.compare}: ${difference}`);
       report = { ...report, comparison: compareReports(earlier, report) };
     }
     if (flags.json) await writeJson(report);
@@ -216,7 +225,7 @@ async function measureFailover(
   cluster: LocalCluster | undefined,
   connections: readonly KvorumClient[],
 ): Promise<BenchReport> {
-  if (cluster === undefined) throw new UsageError('--failover needs a cluster of its own');
+  if (cluster === undefined) throw new UsageError('--failover needs a cluster that bench starts itself');
   const options = {
     writers: 16,
     rounds: flags.rounds,

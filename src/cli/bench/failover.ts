@@ -142,7 +142,7 @@ export async function waitUntilWhole(
     }
     await sleep(100);
   }
-  throw new KvorumError('UNAVAILABLE', `the cluster is not whole after ${timeoutMs} ms: ${words}`);
+  throw new KvorumError('UNAVAILABLE', `the cluster is not healthy after ${timeoutMs} ms: ${words}`);
 }
 
 function sleep(milliseconds: number): Promise<void> {

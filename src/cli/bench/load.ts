@@ -260,9 +260,7 @@ class Load {
 /** Why a load ended before its time. Keeps the code, and with it the exit code, of the last failure. */
 function silence({ operation, clients }: Workload, timeoutMs: number, cause: KvorumError): KvorumError {
   const who = clients === 1 ? 'one client' : `${clients} clients`;
-  const message =
-    `no request was answered for ${timeoutMs / 1_000} s while ${who} sent ${operation}; ` +
-    `the last error: ${cause.message}`;
+  const message = `no request succeeded for ${timeoutMs / 1_000} s while ${who} sent ${operation}; the last error: ${cause.message}`;
   return new KvorumError(cause.code, message, { cause });
 }
 

@@ -45,7 +45,7 @@ export type EarlierReport = Pick<BenchReport, 'machine' | 'settings' | 'results'
 /** An earlier document of `--json`. Throws `UsageError` when the file holds something else. */
 export function readReport(path: string): EarlierReport {
   const refuse = (reason: string): UsageError =>
-    new UsageError(`--compare: ${path} ${reason}; give it what "kvorum bench --json" printed`);
+    new UsageError(`--compare: ${path} ${reason}; give the output of "kvorum bench --json"`);
   let report: Partial<BenchReport> | null;
   try {
     report = JSON.parse(readFileSync(path, 'utf8')) as Partial<BenchReport> | null;
@@ -58,7 +58,7 @@ export function readReport(path: string): EarlierReport {
   for (const [index, result] of results.entries()) {
     const { operationsPerSecond, p99Ms, processorMicroseconds } = (result ?? {}) as Partial<BenchResult>;
     if (![operationsPerSecond, p99Ms, processorMicroseconds].every(Number.isFinite)) {
-      throw refuse(`has something else than a result at results[${index}]`);
+      throw refuse(`has an invalid result at results[${index}]`);
     }
   }
   return { machine, settings, results };
@@ -128,8 +128,7 @@ function resultLines(results: readonly BenchResult[]): string[] {
   const lines = alignColumns([[...head, 'CPU µs per operation'], ...rows], [1, 2, 3, 4, 5, 6, 7, 8]);
   for (const result of results.filter(({ unsent }) => unsent > 0)) {
     lines.push(
-      `${operationName(result)}: ${result.unsent} requests were due and not sent, since ${result.clients} ` +
-        `were under way: the cluster did not keep up; latencies are at least what is shown`,
+      `${operationName(result)}: ${result.unsent} requests were due and not sent, because ${result.clients} were in flight: the cluster did not keep up, so the latencies are lower bounds`,
     );
   }
   const failure = results.find((result) => result.firstFailure !== undefined)?.firstFailure;

@@ -43,8 +43,10 @@ export async function init(cluster: string, { folder, days, json }: SigningFlags
     await writeReports(certificatesAt(authorities, Date.now()));
     return;
   }
-  await writeLine(`${authorities}: the authority of ${cluster}, for every node and client`);
-  await writeLine(`${authorityKey}: its key, which stays here; keep a copy in a safe place`);
+  await writeLine(`${authorities}: the CA certificate of ${cluster}; copy it to every node and client`);
+  await writeLine(
+    `${authorityKey}: the CA's private key; do not distribute it, and keep a backup in a safe place`,
+  );
 }
 
 export async function make(
@@ -69,7 +71,7 @@ export async function renew(
   if (isAll && names.length > 0) throw new UsageError('give names or --all, not both');
   if (hosts !== undefined && names.length === 0) throw new UsageError('--host needs the names of nodes');
   const renewals = renewCertificates(folder, { names, isAll, hosts }, Date.now());
-  if (renewals.length === 0) say(`${folder} has no certificate of a node or user`);
+  if (renewals.length === 0) say(`${folder} has no node or user certificates`);
   for (const renewal of renewals) {
     if (json) await writeJson(renewalToJson(renewal));
     else await writeLine(renewalWords(renewal));
@@ -95,7 +97,7 @@ export async function rotate({ folder, yes, json }: Flags & { readonly yes?: boo
   await writeLine(`step ${step} of 3 is done: ${done}`);
   for (const made of renewed) await writeLine(`  ${madeWords(made)}`);
   for (const { fingerprint, validFrom, validUntil } of trusted) {
-    await writeLine(`  authority ${fingerprint}, from ${dayOf(validFrom)} to ${dayOf(validUntil)}`);
+    await writeLine(`  CA ${fingerprint}, valid from ${dayOf(validFrom)} to ${dayOf(validUntil)}`);
   }
   await writeLine(next);
 }
@@ -103,11 +105,9 @@ export async function rotate({ folder, yes, json }: Flags & { readonly yes?: boo
 /** Nobody can see from here what others use, and who has not seen the end of a step runs it again. */
 async function isConfirmed(step: RotationStep, before: string, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {
-    throw new UsageError(`before step ${step} of 3 ${before}: add --yes when that is so`);
+    throw new UsageError(`before step ${step} of 3, ${before}: add --yes to confirm`);
   }
-  return (
-    (await ask(`Before step ${step} of 3 ${before}. Type yes when that is so: `)).toLowerCase() === 'yes'
-  );
+  return (await ask(`Before step ${step} of 3, ${before}. Type yes to confirm: `)).toLowerCase() === 'yes';
 }
 
 export async function show(given: string | undefined, { folder, json }: Flags): Promise<void> {
@@ -122,10 +122,11 @@ export async function show(given: string | undefined, { folder, json }: Flags): 
   for (const report of reports) for (const line of reportLines(report)) await writeLine(line);
   for (const { file, daysLeft, validUntil, isAuthority } of reports) {
     if (daysLeft > warnedDays) continue;
-    const fact = `${file} ${daysLeft < 0 ? 'has ended' : 'ends'} on ${dayOf(validUntil)}`;
-    const [command, does] = isAuthority ? ['rotate', 'replaces it'] : ['renew', 'makes another one'];
+    const [command, does] = isAuthority ? ['rotate', 'replaces it'] : ['renew', 'renews it'];
     const place = isNode ? folder : dirname(file);
-    say(`${paint('yellow', 'warning')}: ${fact}: ${commandFor(command, place)} ${does}`);
+    say(
+      `${paint('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${dayOf(validUntil)}: ${commandFor(command, place)} ${does}`,
+    );
   }
 }
 
@@ -136,14 +137,14 @@ async function writeReports(reports: readonly CertificateReport[]): Promise<void
 function reportLines(report: CertificateReport): string[] {
   const { file, identity, subject, issuer, signedBy, isAuthority } = report;
   const { fingerprint, keyFingerprint, hosts, daysLeft } = report;
-  const left = daysLeft < 0 ? 'ended' : `${counted(daysLeft, 'day')} left`;
+  const left = daysLeft < 0 ? 'expired' : `${counted(daysLeft, 'day')} left`;
   const rows = [
-    ['who', identity ?? subject],
+    ['identity', identity ?? subject],
     ['issuer', issuer],
-    ...(isAuthority ? [] : [['signed by', signedBy ?? 'no authority that is trusted here']]),
+    ...(isAuthority ? [] : [['signed by', signedBy ?? 'no CA that is trusted here']]),
     ['valid', `${dayOf(report.validFrom)} to ${dayOf(report.validUntil)}, ${left}`],
     ['SHA-256', fingerprint],
-    ['of its key', keyFingerprint],
+    ['key SHA-256', keyFingerprint],
     ...(hosts.length === 0 ? [] : [['hosts', hosts.join(', ')]]),
   ];
   return [file, ...alignColumns(rows).map((line) => `  ${line}`)];
@@ -173,17 +174,18 @@ async function writeNext(folder: string, all: readonly Made[]): Promise<void> {
   const requests = all.filter(({ endsAtMs }) => endsAtMs === undefined).map(({ file }) => basename(file));
   if (requests.length > 0) {
     const answers = requests.map((name) => name.replace(/request$/, 'crt')).join(', ');
-    await writeLine('copy what is to be signed to where the authority is, and run there:');
+    await writeLine('copy the signing requests to the machine that has the CA key, and run there:');
     await writeLine(`  kvorum cert sign ${requests.join(' ')}`);
-    await writeLine(`then bring ${answers} and ca.crt back into ${folder}`);
+    await writeLine(`then copy ${answers} and ca.crt back into ${folder}`);
   }
   const lastMs = Math.max(...all.map(({ endsAtMs }) => endsAtMs ?? 0));
   const ending = trustedIn(folder).find(
     (one) => clusterOf(one) !== undefined && Date.parse(one.validTo) < lastMs,
   );
   if (ending === undefined) return;
-  const fact = `the authority ends before that, on ${dayOf(ending.validTo)}`;
-  say(`${paint('yellow', 'warning')}: ${fact}: ${commandFor('rotate', folder)} replaces it`);
+  say(
+    `${paint('yellow', 'warning')}: the CA expires first, on ${dayOf(ending.validTo)}: ${commandFor('rotate', folder)} replaces it`,
+  );
 }
 
 function renewalToJson(renewal: Renewal): Record<string, unknown> {
@@ -217,25 +219,20 @@ function rotationWords(folder: string, step: RotationStep): RotationWords {
   switch (step) {
     case 1:
       return {
-        done: `${authorities} has a new authority beside the old one, which still signs`,
-        next:
-          `Bring ${authorities} to every node and client, and see that they use it: the metric ` +
-          `kvorum_certificate_left_seconds of each node names both authorities then. ${again}.`,
+        done: `${authorities} contains the new CA and the old CA, which still signs`,
+        next: `Copy ${authorities} to every node and client, and check that they use it: each node's metric kvorum_certificate_left_seconds then lists both CAs. ${again}.`,
       };
     case 2:
       return {
-        before: `every node and client must use ${authorities} as it is now`,
-        done: 'the new authority signs, and has renewed what the old one had signed here',
-        next:
-          'Bring each certificate to where it is used, and see that it is: kvorum cert show <host:port> ' +
-          'tells which authority has signed that of a running node. Where keys are elsewhere, run ' +
-          `kvorum cert renew --all there. ${again}.`,
+        before: `every node and client must use the current ${authorities}`,
+        done: "the new CA signs, and has reissued the old CA's certificates in this directory",
+        next: `Deploy each certificate, and check that it is in use: kvorum cert show <host:port> shows which CA signed the certificate of a running node. On machines that keep their own keys, run kvorum cert renew --all. ${again}.`,
       };
     case 3:
       return {
-        before: 'no node or client may use a certificate of the old authority any more',
-        done: `${authorities} has the new authority only`,
-        next: `Bring ${authorities} to every node and client: then nobody trusts the old one any more.`,
+        before: 'no node or client may still use a certificate from the old CA',
+        done: `${authorities} contains only the new CA`,
+        next: `Copy ${authorities} to every node and client, so that they stop trusting the old CA.`,
       };
     default:
       return assertNever(step);

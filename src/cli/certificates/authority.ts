@@ -52,11 +52,12 @@ export function dayOf(time: string | number): string {
 export function initAuthority(folder: string, cluster: string, days: number, nowMs: number): void {
   const { authorities, authorityKey } = commonFiles(folder);
   if (!isName(cluster)) {
-    throw new UsageError(`${JSON.stringify(cluster)} is no name of a cluster: it must be ${nameRule}`);
+    throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRule}`);
   }
   if (existsSync(authorities)) {
-    const advice = `${commandFor('rotate', folder)} replaces it, and --folder makes another one elsewhere`;
-    throw new UsageError(`${authorities} is there already: ${advice}`);
+    throw new UsageError(
+      `${authorities} already exists: ${commandFor('rotate', folder)} replaces the CA, and --folder creates another one elsewhere`,
+    );
   }
   prepareKeyDirectory(folder);
   if (!existsSync(authorityKey)) createFile(authorityKey, pemOf(makeKey()), 'secret');
@@ -94,13 +95,13 @@ export class Signer {
   constructor(folder: string, nowMs: number) {
     const { authorities, authorityKey, denied } = commonFiles(folder);
     if (!existsSync(authorityKey)) {
-      const advice =
-        'run this where kvorum cert init was run, or give the folder of the authority (--folder)';
-      throw new UsageError(`${authorityKey} is not there: ${advice}`);
+      throw new UsageError(
+        `${authorityKey} does not exist: run this where kvorum cert init was run, or give the CA's directory with --folder`,
+      );
     }
     if (!existsSync(authorities)) {
       throw new UsageError(
-        `${authorities} is not there: ${commandFor('init', folder)} makes it for ${authorityKey}`,
+        `${authorities} does not exist: ${commandFor('init', folder)} creates it from ${authorityKey}`,
       );
     }
     const key = readKeyFile(authorityKey);
@@ -108,14 +109,12 @@ export class Signer {
     const certificate = this.trusted.find((one) => one.checkPrivateKey(key));
     if (certificate === undefined) {
       throw new UsageError(
-        `${authorityKey} is the key of no authority in ${authorities}: put back the right one`,
+        `${authorityKey} does not match any CA in ${authorities}: restore the correct key`,
       );
     }
     if (Date.parse(certificate.validTo) < nowMs) {
-      const advice =
-        'nobody trusts it any more: make another one with kvorum cert init --folder <new folder>';
       throw new UsageError(
-        `the authority in ${authorities} has ended (${certificate.validTo}), and ${advice}`,
+        `the CA in ${authorities} has expired (${certificate.validTo}): create a new one with kvorum cert init --folder <new directory>`,
       );
     }
     this.authority = { certificate, key };
@@ -131,16 +130,16 @@ export class Signer {
   /** Why nobody would trust what is signed for this subject; `undefined`: it can be signed. */
   refusalOf({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
     const uri = uriOf(identity);
-    const fact = `is denied in ${this.deniedPath}`;
-    if (this.denied.has(uri)) return `${uri} ${fact}`;
-    if (this.denied.has(keyFingerprintOf(publicKey))) return `the key of ${uri} ${fact}`;
+    if (this.denied.has(uri)) return `${uri} is denied in ${this.deniedPath}`;
+    if (this.denied.has(keyFingerprintOf(publicKey)))
+      return `the key of ${uri} is denied in ${this.deniedPath}`;
     if (earlier !== undefined && this.denied.has(fingerprintOf(earlier))) {
-      return `the certificate of ${uri} ${fact}`;
+      return `the certificate of ${uri} is denied in ${this.deniedPath}`;
     }
     const weakness = weaknessOf(publicKey);
-    if (weakness !== undefined) return `nobody takes the key of ${uri}: ${weakness}`;
+    if (weakness !== undefined) return `the key of ${uri} is not accepted: ${weakness}`;
     if (this.cluster === undefined || this.cluster === identity.cluster) return undefined;
-    return `${uri} is of another cluster than the authority, which is of ${this.cluster}`;
+    return `${uri} belongs to a different cluster than the CA, which belongs to ${this.cluster}`;
   }
 
   /** PEM. */

@@ -43,15 +43,18 @@ export function readText(path: string): NamedText {
   return attempt(`read ${path}`, () => {
     const { size } = statSync(path);
     if (size <= fileBytesMax) return { source: path, text: decodeText(readFileSync(path)) };
-    throw new UsageError(`${path} has ${size} bytes, and no file for certificates more than ${fileBytesMax}`);
+    throw new UsageError(
+      `${path} has ${size} bytes; the limit for certificate and key files is ${fileBytesMax}`,
+    );
   });
 }
 
 export function readKeyFile(path: string): KeyObject {
   const text = readText(path);
   if (!text.text.includes('ENCRYPTED')) return readKey(text);
-  const advice = `write it without one for this: openssl pkey -in ${path} -out …`;
-  throw new UsageError(`${path} is encrypted, and kvorum cert takes no passphrase: ${advice}`);
+  throw new UsageError(
+    `${path} is encrypted, and kvorum cert does not support passphrases: decrypt it first with openssl pkey -in ${path} -out …`,
+  );
 }
 
 /** Their names, in order. */
@@ -65,7 +68,7 @@ type Secrecy = keyof typeof modes;
 
 /** Throws `UsageError` when there is one: it stays as it is, whoever else writes at the same time. */
 export function createFile(path: string, text: string, secrecy: Secrecy): void {
-  attempt(`make ${path}`, () => {
+  attempt(`create ${path}`, () => {
     const unfinished = writeBeside(path, text, secrecy);
     try {
       linkSync(unfinished, path);

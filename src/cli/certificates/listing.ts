@@ -76,15 +76,15 @@ export async function certificateShownAt(
     const socket = connect({ host, port, rejectUnauthorized: false, timeout: shownWithinMs });
     const fail = (reason: string): void => {
       socket.destroy();
-      reject(new KvorumError('UNAVAILABLE', `${address} shows no certificate: ${reason}`));
+      reject(new KvorumError('UNAVAILABLE', `cannot get a certificate from ${address}: ${reason}`));
     };
     socket.once('secureConnect', () => {
       const shown = socket.getPeerX509Certificate();
-      if (shown === undefined) return fail('it speaks TLS without one');
+      if (shown === undefined) return fail('the TLS server presented none');
       socket.destroy();
       resolve(shown);
     });
-    socket.once('timeout', () => fail('no answer in time'));
+    socket.once('timeout', () => fail('the connection timed out'));
     socket.on('error', ({ message }) => fail(message));
   });
   return reportOf(address, buildPeerChain(certificate, trustedIn(folder)), nowMs);

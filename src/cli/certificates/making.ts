@@ -47,7 +47,8 @@ export function makeCertificates(folder: string, wanted: Wanted, nowMs: number):
   const cluster = clusterNameOf(folder, wanted.cluster, signer);
   const validity = validFor(wanted.days, nowMs);
   const plans = [...new Set(wanted.names)].map((name) => {
-    if (!isName(name)) throw new UsageError(`${JSON.stringify(name)} is no name: it must be ${nameRule}`);
+    if (!isName(name))
+      throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRule}`);
     const identity = { cluster, kind: wanted.kind, name };
     const files = ownFiles(folder, identity);
     checkNew(folder, name, files, signer === undefined);
@@ -81,14 +82,16 @@ export function signRequests(folder: string, paths: readonly string[], days: num
     const files = ownFiles(dirname(path), subject.identity);
     // Who signs goes by the name of the file.
     if (basename(path) !== basename(files.request)) {
-      const advice = `if that is what you want to sign, call it ${basename(files.request)}`;
-      throw new UsageError(`${path} asks for ${uriOf(subject.identity)}: ${advice}`);
+      throw new UsageError(
+        `${path} requests a certificate for ${uriOf(subject.identity)}: to sign it for that identity, rename it to ${basename(files.request)}`,
+      );
     }
     const existing = existsSync(files.certificate) ? readCertificates(readText(files.certificate)) : [];
     const earlier = existing.find(({ ca }) => !ca) ?? existing[0];
     if (earlier !== undefined && !earlier.publicKey.equals(subject.publicKey)) {
-      const fact = `${files.certificate} is there already, for another key than that of ${path}`;
-      throw new UsageError(`${fact}: remove it if that key is not used any more`);
+      throw new UsageError(
+        `${files.certificate} already exists for a different key than that of ${path}: remove it if its key is no longer used`,
+      );
     }
     const refusal = signer.refusalOf(subject, earlier);
     if (refusal !== undefined) throw new UsageError(`${path} cannot be signed: ${refusal}`);
@@ -110,13 +113,15 @@ function clusterNameOf(folder: string, file: ClusterFile | undefined, signer: Si
   const trusted = signer === undefined ? trustedIn(folder) : [signer.authority.certificate];
   const name = trusted.map(clusterOf).find((one) => one !== undefined);
   if (name !== undefined && file?.name !== undefined && file.name !== name) {
-    throw new UsageError(`${file.path} is of the cluster ${file.name}, and ${authorities} of ${name}`);
+    throw new UsageError(
+      `${file.path} is for cluster ${file.name}, but ${authorities} is for cluster ${name}`,
+    );
   }
   const cluster = name ?? file?.name;
   if (cluster === undefined) {
-    const advice = 'copy it from the place where the authority is, or give --cluster a file with a "name"';
-    const begin = `${commandFor('init', folder)} makes a new authority`;
-    throw new UsageError(`nothing says which cluster this is: ${authorities} would; ${advice}; ${begin}`);
+    throw new UsageError(
+      `cannot determine the cluster name from ${authorities}: copy that file from the machine that has the CA, give --cluster a file with a "name", or create a new CA with ${commandFor('init', folder)}`,
+    );
   }
   if (isName(cluster)) return cluster;
   throw new UsageError(`${file?.path ?? authorities}: the name of the cluster must be ${nameRule}`);
@@ -124,20 +129,23 @@ function clusterNameOf(folder: string, file: ClusterFile | undefined, signer: Si
 
 function checkNew(folder: string, name: string, files: OwnFiles, isElsewhere: boolean): void {
   if (existsSync(files.certificate)) {
-    const advice = `${commandFor(`renew ${name}`, folder)} makes a new one for the same key`;
-    throw new UsageError(`${files.certificate} is there already: ${advice}`);
+    throw new UsageError(
+      `${files.certificate} already exists: ${commandFor(`renew ${name}`, folder)} issues a new one for the same key`,
+    );
   }
   if (!isElsewhere || !existsSync(files.request)) return;
-  const advice = 'let it be signed where the authority is (kvorum cert sign), or remove it to ask anew';
-  throw new UsageError(`${files.request} is there already: ${advice}`);
+  throw new UsageError(
+    `${files.request} already exists: sign it on the machine that has the CA (kvorum cert sign), or remove it to create a new request`,
+  );
 }
 
 function hostsOf(name: string, { hosts, cluster }: Wanted): string[] {
   const member = cluster?.hosts.get(name);
   if (cluster !== undefined && member === undefined && hosts.length === 0) {
     const members = [...cluster.hosts.keys()].join(', ');
-    const fact = `${name} is no member in ${cluster.path}, only ${members}`;
-    throw new UsageError(`${fact}: give its --host if it is to become one`);
+    throw new UsageError(
+      `${name} is not a member in ${cluster.path}, which lists ${members}: give its --host if it will join later`,
+    );
   }
   return allHostsOf(name, [...hosts, ...(member === undefined ? [] : [member])]);
 }
@@ -147,9 +155,9 @@ export function allHostsOf(name: string, hosts: readonly string[]): string[] {
   const all = [...hosts, ...ownHosts].map((text) => {
     const host = hostOf(text);
     if (host !== undefined) return host;
-    throw new UsageError(`${JSON.stringify(text)} is no host for ${name}: it must be ${hostRule}`);
+    throw new UsageError(`${JSON.stringify(text)} is not a valid host for ${name}: it must be ${hostRule}`);
   });
   const distinct = [...new Set(all)];
   if (distinct.length <= hostsMax) return distinct;
-  throw new UsageError(`${name} has ${distinct.length} hosts, and a certificate takes ${hostsMax} at most`);
+  throw new UsageError(`${name} has ${distinct.length} hosts; a certificate can list at most ${hostsMax}`);
 }

@@ -49,7 +49,7 @@ export function renewCertificates(folder: string, { names, isAll, hosts }: Chose
   if (missing !== undefined) {
     const all = [...new Set(leaves.map(({ name }) => name))].join(', ');
     throw new UsageError(
-      `${folder} has no certificate of ${missing}, only of ${all === '' ? 'nobody' : all}`,
+      `${folder} has no certificate for ${missing}; it has ${all === '' ? 'none' : `certificates for ${all}`}`,
     );
   }
   const isNamed = names.length > 0;
@@ -99,13 +99,13 @@ function subjectOf(folder: string, file: string, certificate: X509Certificate): 
   return { identity, hosts: [...hosts, ...addresses], publicKey: certificate.publicKey };
 }
 
-const otherName = 'it names somebody else than its file does, or was made by other tools';
+const otherName = 'its identity does not match its file name, or it was created by another tool';
 
 /** What can be signed again, or why that cannot be. */
 export function subjectToSign(signer: Signer, { certificate, subject }: Leaf): Subject | string {
   if (subject === undefined) return otherName;
   if (!signer.own.some((authority) => isSignedBy(certificate, authority))) {
-    return 'the authority of this folder has not signed it';
+    return 'it was not signed by the CA in this directory';
   }
   return signer.refusalOf(subject, certificate) ?? subject;
 }
@@ -113,8 +113,8 @@ export function subjectToSign(signer: Signer, { certificate, subject }: Leaf): S
 function subjectToRequest(folder: string, { certificate, subject }: Leaf): Subject | string {
   if (subject === undefined) return otherName;
   const { key } = ownFiles(folder, subject.identity);
-  if (!existsSync(key)) return `${key} is not there`;
-  return certificate.checkPrivateKey(readKeyFile(key)) ? subject : `${key} is the key of another one`;
+  if (!existsSync(key)) return `${key} does not exist`;
+  return certificate.checkPrivateKey(readKeyFile(key)) ? subject : `${key} does not match the certificate`;
 }
 
 export function signAgain(

@@ -68,16 +68,17 @@ function expectNewest(folder: string, { own, authority }: Signer): void {
   const newer = own.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
   if (newer === undefined) return;
   const { authorities, authorityKey, nextKey } = commonFiles(folder);
-  const fact = `${authorityKey} is the key of the old authority, and that of the new one is missing`;
-  const other = `if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${authorities}`;
-  throw new UsageError(`${fact}: put it back as ${nextKey}; ${other}`);
+  throw new UsageError(
+    `${authorityKey} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextKey}; if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${authorities}`,
+  );
 }
 
 function addAuthority(folder: string, { cluster, authority }: Signer, nowMs: number): void {
   const { authorities, nextKey } = commonFiles(folder);
   if (cluster === undefined) {
-    const fact = `the authority in ${authorities} was not made by kvorum cert init`;
-    throw new UsageError(`${fact}: replace it with the tools it was made with`);
+    throw new UsageError(
+      `the CA in ${authorities} was not created by kvorum cert init: rotate it with the tool that created it`,
+    );
   }
   // An earlier try may have come so far.
   if (!existsSync(nextKey)) createFile(nextKey, pemOf(makeKey()), 'secret');

@@ -59,25 +59,28 @@ export function addChaosCommand(program: Command): void {
     new Option(flags, words).argParser(integerParser(least, most));
   program
     .command('chaos')
-    .description('torment a cluster of real processes and prove that it keeps its guarantees')
+    .description('inject faults into a cluster of real processes and check its guarantees')
     .addOption(
-      new Option('--nodes <count>', 'size of the cluster that is started: 3 or 5 (default: 3)').argParser(
-        parseNodes,
-      ),
+      new Option('--nodes <count>', 'number of nodes to start: 3 or 5 (default: 3)').argParser(parseNodes),
     )
     .addOption(
       new Option(
         '--minutes <count>',
-        `how long it is loaded; at most ${minutesMax}, since ${whyNotLonger}`,
+        `duration of the load in minutes; at most ${minutesMax}, since ${whyNotLonger}`,
       ).argParser(parseMinutes),
     )
     .addOption(
-      count('--seconds <count>', `the same in seconds (default: ${defaultSeconds})`, 5, minutesMax * 60),
+      count(
+        '--seconds <count>',
+        `duration of the load in seconds (default: ${defaultSeconds})`,
+        5,
+        minutesMax * 60,
+      ),
     )
     .addOption(
       count(
         '--seed <number>',
-        'the same seed gives the same plan of faults (default: random)',
+        'seed of the fault plan; the same seed gives the same plan (default: random)',
         0,
         2 ** 32 - 1,
       ),
@@ -85,26 +88,31 @@ export function addChaosCommand(program: Command): void {
     .addOption(
       new Option(
         '--faults <list>',
-        `which faults: ${faultNames.join(', ')} (default: all but loss, rescue and rot; certificates only ` +
-          'with --tls)',
+        `faults to inject: ${faultNames.join(', ')} (default: all but loss, rescue and rot; certificates only with --tls)`,
       ).argParser(wordListParser(faultNames)),
     )
-    .addOption(count('--clients <count>', 'clients that do one thing at a time', 1, 1_000).default(12))
-    .addOption(count('--keys <count>', 'keys in use at one time', 1, 1_000).default(6))
-    .addOption(new Option('--out <folder>', 'an empty or new folder for report, history, faults and logs'))
-    .option('--tls', 'nodes and clients of the own cluster prove who they are')
+    .addOption(
+      count('--clients <count>', 'number of clients, each with one operation in flight', 1, 1_000).default(
+        12,
+      ),
+    )
+    .addOption(count('--keys <count>', 'number of keys in use at a time', 1, 1_000).default(6))
+    .addOption(
+      new Option('--out <folder>', 'new or empty directory for the report, history, faults and logs'),
+    )
+    .option('--tls', 'use mutual TLS in the cluster that chaos starts')
     .addOption(
       new Option(
         '--endpoints <list>',
-        'load a cluster that runs already, such as one of kvorum dev; only its links to clients suffer then',
+        'test a running cluster, such as one from kvorum dev; faults then affect only client connections',
       ).argParser(parseAddresses),
     )
     .option(
       '--mirror',
-      'another cluster follows the own one, as with kvorum mirror, and takes over in the end',
+      'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end',
     )
-    .option('--floors', 'fail also when too little was tested, such as on a machine that is too busy')
-    .option('--json', 'print the verdict and the figures as one JSON document')
+    .option('--floors', 'also fail if the run tested too little, for example on an overloaded machine')
+    .option('--json', 'print the verdict and statistics as one JSON document')
     .addHelpText('after', helpText)
     .action(async (flags: ChaosFlags) => {
       const code = await runChaos(flags);
@@ -118,9 +126,9 @@ Faults:
 ${faultNames.map((name) => `  ${name.padEnd(12)} ${faultKinds[name].words}`).join('\n')}
 
 Exit codes: 0 every guarantee held, 2 usage,
-  1 the command itself failed, something could not be decided, or --floors found too little tested,
-  ${exitCodes.safety} a guarantee was broken, ${exitCodes.liveness} the cluster did not recover,
-  ${exitCodes.exception} a node ended by itself, ${exitCodes.interrupted} Ctrl-C; what there was holds`;
+  1 the command itself failed, a check was undecided, or --floors found too little coverage,
+  ${exitCodes.safety} a guarantee was violated, ${exitCodes.liveness} the cluster did not recover,
+  ${exitCodes.exception} a node exited unexpectedly, ${exitCodes.interrupted} interrupted by Ctrl-C, with no violation so far`;
 
 function parseNodes(text: string): number {
   if (text !== '3' && text !== '5') throw new InvalidArgumentError('It must be 3 or 5.');
@@ -134,7 +142,7 @@ function parseMinutes(text: string): number {
   if (minutes > minutesMax) {
     throw new InvalidArgumentError(`${range}: ${whyNotLonger}.`);
   }
-  throw new InvalidArgumentError(`${range}; for less there is --seconds.`);
+  throw new InvalidArgumentError(`${range}; use --seconds for a shorter run.`);
 }
 
 async function runChaos(flags: ChaosFlags): Promise<number> {
@@ -142,11 +150,17 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
   if (flags.minutes !== undefined && flags.seconds !== undefined)
     throw new UsageError('give --minutes or --seconds, not both');
   if (endpoints !== undefined && flags.nodes !== undefined)
-    throw new UsageError('--nodes is for a cluster that chaos starts; --endpoints names one that runs');
+    throw new UsageError(
+      '--nodes applies to a cluster that chaos starts, so it cannot be used with --endpoints',
+    );
   if (endpoints !== undefined && flags.tls === true)
-    throw new UsageError('--tls makes certificates for a cluster that chaos starts, without --endpoints');
+    throw new UsageError(
+      '--tls creates certificates for a cluster that chaos starts, so it cannot be used with --endpoints',
+    );
   if (endpoints !== undefined && flags.mirror === true)
-    throw new UsageError('--mirror follows a cluster that chaos starts, without --endpoints');
+    throw new UsageError(
+      '--mirror applies to a cluster that chaos starts, so it cannot be used with --endpoints',
+    );
   const faults = chooseFaults(flags);
   const seed = flags.seed ?? randomInt(2 ** 32 - 1);
   const durationMs =
@@ -196,8 +210,7 @@ function chooseFaults({ faults, endpoints, tls = false }: ChaosFlags): readonly 
   const other = faults?.find((name) => !clientSideFaults.includes(name));
   if (other === undefined) return faults ?? clientSideFaults;
   throw new UsageError(
-    `--faults ${other} (${faultKinds[other].words}) needs nodes that chaos has started itself; ` +
-      `with --endpoints there are ${clientSideFaults.join(', ')}`,
+    `--faults ${other} (${faultKinds[other].words}) needs nodes that chaos has started itself; with --endpoints the available faults are ${clientSideFaults.join(', ')}`,
   );
 }
 
@@ -207,7 +220,7 @@ async function ownNodes(count: number): Promise<ObservedNode[]> {
 }
 
 async function membersOf(endpoints: readonly string[]): Promise<ObservedNode[]> {
-  say('a cluster that runs already: its processes and the links between its nodes are left alone');
+  say('using a running cluster: no faults are injected into its processes or the links between its nodes');
   const client = await connect({ endpoints });
   try {
     const { nodes } = await client.status();
@@ -285,7 +298,7 @@ class ChaosSession {
         onUnexpectedExit: (exit) => {
           // The keyboard's signal also ends a child that has not got to a group of its own yet.
           if (this.interrupted && exit.how === 'SIGINT') return;
-          const line = `${exit.nodeId} ended by itself with ${exit.how}: ${exit.lastLine}`;
+          const line = `${exit.nodeId} exited unexpectedly with ${exit.how}: ${exit.lastLine}`;
           this.tell(paint('red', visible(line)));
           this.chaosRun?.nodeEnded(exit);
         },
@@ -354,7 +367,9 @@ class ChaosSession {
       process.exit(exitCodes.interrupted);
     }
     this.interrupted = true;
-    this.tell('stopping; what there is will be checked and reported (Ctrl-C again: at once)');
+    this.tell(
+      'stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)',
+    );
     if (this.chaosRun === undefined) process.exit(exitCodes.interrupted);
     this.chaosRun.interrupt();
   }

@@ -64,7 +64,7 @@ export class ChaosFolder {
     this.onIncomplete = onIncomplete;
     makeFolder('--out', this.path);
     if (readdirSync(this.path).length > 0) {
-      throw new UsageError(`--out ${this.path} is not empty: give a new folder, or empty this one`);
+      throw new UsageError(`--out ${this.path} is not empty: give a new directory, or empty this one`);
     }
     writeFileSync(join(this.path, 'plan.json'), `${JSON.stringify(plan, undefined, 2)}\n`);
     this.history = createWriteStream(join(this.path, 'history.jsonl'));
@@ -170,13 +170,10 @@ function testedLines(evidence: ChaosEvidence, tested: Tested): string[] {
     counts.map(([kind, count]) => `${grouped(count)} ${kind}`).join(', ') || 'none';
   const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
   return [
-    `acknowledged: ${kinds(Object.entries(figures.acknowledgedByKind))}; ` +
-      `${counted(figures.conflicts, 'conflict')}, ${grouped(figures.unknown)} of unknown outcome, ` +
-      `${grouped(figures.carriedOver)} tried again with the next leader`,
+    `acknowledged: ${kinds(Object.entries(figures.acknowledgedByKind))}; ${counted(figures.conflicts, 'conflict')}, ${grouped(figures.unknown)} of unknown outcome, ${grouped(figures.carriedOver)} retried with the next leader`,
     `faults: ${kinds(figures.faultsByKind)}`,
-    `somebody led ${percent(ledShare)} of the time; longest time without an acknowledged write: ` +
-      duration(figures.longestGapMs),
-    `leader changes: ${leaderChanges.length}, explained by no fault: ${unexplained.length}`,
+    `the cluster had a leader ${percent(ledShare)} of the time; longest time without an acknowledged write: ${duration(figures.longestGapMs)}`,
+    `leader changes: ${leaderChanges.length}, not explained by a fault: ${unexplained.length}`,
     ...unexplained
       .slice(0, unexplainedMax)
       .map(({ atNs, from, to, reason }) => `  at ${at(atNs)} from ${from} to ${to}: ${reason}`),

@@ -13,7 +13,8 @@ export function addChaosLoadCommand(program: Command): void {
 }
 
 async function runLoadProcess(): Promise<void> {
-  if (process.send === undefined) throw new UsageError(`kvorum chaos starts ${loadCommandName} by itself`);
+  if (process.send === undefined)
+    throw new UsageError(`${loadCommandName} is internal: only kvorum chaos may start it`);
   // The keyboard's signals are the parent's matter, which then says what to do.
   process.on('SIGINT', () => undefined);
   let paused: readonly number[] = [];

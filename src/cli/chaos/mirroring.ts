@@ -45,7 +45,7 @@ export class Mirroring implements MirrorControl {
   private isAnew = false;
   private timesAnew = 0;
   /** Why it has not taken over, if it has not. */
-  private trouble = 'it did not end in time';
+  private trouble = 'it did not finish in time';
 
   constructor(options: MirroringOptions) {
     this.options = options;
@@ -58,7 +58,7 @@ export class Mirroring implements MirrorControl {
       directory,
       ports: await freePorts(1),
       onExit: (_nodeId, { expected, lastLines }) => {
-        if (!expected) this.trouble = `its node ended by itself: ${lastLines.at(-1) ?? ''}`;
+        if (!expected) this.trouble = `its node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
       },
     });
     cluster.startAll();

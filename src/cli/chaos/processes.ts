@@ -178,7 +178,7 @@ export class ChaosProcesses implements NodeControl {
     } finally {
       this.isRenewing = false;
     }
-    return replacesAuthority ? 'another authority, in three steps' : 'all certificates made anew';
+    return replacesAuthority ? 'CA rotated in three steps' : 'all certificates renewed';
   }
 
   /** All nodes since then; one that is down will at its start. */

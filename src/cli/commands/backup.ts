@@ -10,7 +10,7 @@ import { addClientFlags, withClient, type ClientFlags } from '../terminal/option
 import { needWholeOutput } from '../terminal/output.js';
 
 export function addBackupCommands(program: Command): void {
-  const backup = program.command('backup').description('everything a cluster holds, in one file');
+  const backup = program.command('backup').description('save, verify and inspect backups');
   addSave(backup);
   addVerify(backup);
   addInspect(backup);
@@ -25,28 +25,30 @@ interface SaveFlags extends ClientFlags {
 
 function addSave(backup: Command): void {
   addClientFlags(backup.command('save'))
-    .description('write everything there is at one revision to a file, while the cluster serves')
+    .description('save a consistent backup to a file while the cluster keeps serving')
     .argument(
       '[file]',
-      'replaced once the backup is whole; - is stdout; by default named by cluster and date',
+      'output file, replaced only when the backup is complete; - for stdout (default: named after the cluster and date)',
     )
-    .option('--from <node>', 'which node gives it; by default a follower')
-    .option('--current-only', 'leave history out')
+    .option('--from <node>', 'node to take the backup from (default: a follower)')
+    .option('--current-only', 'save only current values, without history')
     .option(
       '--data-dir <folder>',
-      'instead of a cluster: the data folder of a node that is stopped, with the end of its log',
+      'back up the data directory of a stopped node, including the end of its log, instead of a running cluster',
     )
     .addOption(
       new Option(
         '--rate-limit <rate>',
-        'take at most so much from the node in a second, such as 20MB',
+        'maximum bytes per second to read from the node, such as 20MB',
       ).argParser(parseRate),
     )
     .action(async (file: string | undefined, flags: SaveFlags) => {
       const { save, saveFolder, checkTarget }: typeof Save = await import('../backups/save.js');
       const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
       if (dataDir !== undefined && from !== undefined) {
-        throw new UsageError('--data-dir names the node already: it does not go together with --from');
+        throw new UsageError(
+          '--data-dir cannot be used with --from: the directory already determines the node',
+        );
       }
       checkTarget(file);
       needWholeOutput();
@@ -61,16 +63,16 @@ function addSave(backup: Command): void {
     });
 }
 
-const files = 'of several backups of one cluster the one that holds the most comes first';
+const files = 'backup files; those of one cluster are listed with the most up-to-date first';
 
 function addVerify(backup: Command): void {
   backup
     .command('verify')
-    .description('read backups to their end, and compare every byte with its check')
+    .description('read backups completely and verify their checksums')
     .argument('<files...>', files)
     .option(
       '--rehearse <folder>',
-      'restore each as well, in a folder with room for all its data, and remove that again',
+      'also test a restore of each backup in this directory, which needs space for all the data, and delete the result',
     )
     .option('--json', 'print JSON: one line per backup')
     .action(async (names: string[], flags: Inspection.VerifyFlags) => {
@@ -82,7 +84,7 @@ function addVerify(backup: Command): void {
 function addInspect(backup: Command): void {
   backup
     .command('inspect')
-    .description('say what backups are of, at once: only what they say of themselves is read')
+    .description('show the metadata of backups; reads only their headers')
     .argument('<files...>', files)
     .option('--json', 'print JSON: one line per backup')
     .action(async (names: string[], flags: Inspection.InspectFlags) => {

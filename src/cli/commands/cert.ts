@@ -10,7 +10,7 @@ import { integerParser } from '../terminal/options.js';
 export function addCertificateCommands(program: Command): void {
   const cert = program
     .command('cert')
-    .description('certificates of nodes and users, and the authority that signs them');
+    .description('manage the certificate authority (CA) and the certificates of nodes and users');
   addInit(cert);
   addNode(cert);
   addUser(cert);
@@ -27,12 +27,12 @@ const daysMax = 36_500;
 
 function addFlags(command: Command): Command {
   return command
-    .option('--folder <folder>', 'where the certificates are', defaultFolder)
+    .option('--folder <folder>', 'directory of the certificates', defaultFolder)
     .option('--json', 'print JSON: one line per certificate');
 }
 
 function addDays(command: Command, days: number): Command {
-  return command.option('--days <count>', 'how many days it is valid', integerParser(1, daysMax), days);
+  return command.option('--days <count>', 'validity period in days', integerParser(1, daysMax), days);
 }
 
 function addClusterFlag(command: Command): Command {
@@ -47,18 +47,20 @@ const repeated = (one: string, others: readonly string[] = []): string[] => [...
 
 function addInit(cert: Command): void {
   addDays(addFlags(cert.command('init')), 3_650)
-    .description('make the authority of a cluster: who has its key decides who belongs to the cluster')
+    .description('create the CA of a cluster; anyone with its key can grant access to the cluster')
     .argument('<cluster>', 'the name of the cluster')
     .action(async (cluster: string, flags: Actions.SigningFlags) => (await load()).init(cluster, flags));
 }
 
 function addNode(cert: Command): void {
   addDays(addFlags(addClusterFlag(cert.command('node'))), 365)
-    .description('make keys and certificates of nodes, or requests where the authority is elsewhere')
-    .argument('<ids...>', 'which members')
+    .description(
+      'create keys and certificates for nodes, or signing requests if the CA key is on another machine',
+    )
+    .argument('<ids...>', 'node IDs')
     .option(
       '--host <host>',
-      'a name or IP address of the nodes, beside that in the cluster file and this machine; can be repeated',
+      'host name or IP address of the nodes, in addition to the one in the cluster file and to localhost; can be repeated',
       repeated,
     )
     .action(async (ids: string[], flags: Actions.MakingFlags) => (await load()).make('node', ids, flags));
@@ -66,8 +68,10 @@ function addNode(cert: Command): void {
 
 function addUser(cert: Command): void {
   addDays(addFlags(addClusterFlag(cert.command('user'))), 365)
-    .description('make keys and certificates of users, or requests where the authority is elsewhere')
-    .argument('<names...>', 'who connects, such as the name of a service')
+    .description(
+      'create keys and certificates for users, or signing requests if the CA key is on another machine',
+    )
+    .argument('<names...>', 'user names, such as the name of a service')
     .action(async (names: string[], flags: Actions.SigningFlags) =>
       (await load()).make('user', names, flags),
     );
@@ -75,19 +79,19 @@ function addUser(cert: Command): void {
 
 function addSign(cert: Command): void {
   addDays(addFlags(cert.command('sign')), 365)
-    .description('sign requests with the authority of this place; each certificate is put beside its request')
-    .argument('<requests...>', 'files that kvorum cert made elsewhere')
+    .description('sign requests with the local CA; each certificate is written next to its request')
+    .argument('<requests...>', 'signing requests that kvorum cert created on another machine')
     .action(async (requests: string[], flags: Actions.SigningFlags) => (await load()).sign(requests, flags));
 }
 
 function addRenew(cert: Command): void {
   addFlags(cert.command('renew'))
-    .description(`new certificates for the same keys, of those that end within ${renewedDays} days`)
-    .argument('[names...]', 'only these nodes and users, whenever theirs end')
-    .option('--all', 'every certificate, whenever it ends')
+    .description(`renew the certificates that expire within ${renewedDays} days, keeping their keys`)
+    .argument('[names...]', 'renew only these nodes and users, regardless of expiry')
+    .option('--all', 'renew every certificate, regardless of expiry')
     .option(
       '--host <host>',
-      'a name or IP address of the named nodes, in the place of those that they have; can be repeated',
+      'host name or IP address that replaces the current hosts of the named nodes; can be repeated',
       repeated,
     )
     .action(async (names: string[], flags: Actions.RenewalFlags) => (await load()).renew(names, flags));
@@ -95,14 +99,16 @@ function addRenew(cert: Command): void {
 
 function addRotate(cert: Command): void {
   addFlags(cert.command('rotate'))
-    .description('replace the authority without an outage: run it three times, and do what it says between')
-    .option('--yes', 'do not ask whether that is done')
+    .description(
+      'replace the CA without downtime: run this three times, and follow its instructions between the steps',
+    )
+    .option('--yes', 'confirm that the instructions of the previous step were followed')
     .action(async (flags: Actions.Flags) => (await load()).rotate(flags));
 }
 
 function addShow(cert: Command): void {
   addFlags(cert.command('show'))
-    .description(`what certificates say; warns of those that end within ${warnedDays} days`)
-    .argument('[path]', 'a file, another folder, or host:port of a running node')
+    .description(`show certificates, and warn about those that expire within ${warnedDays} days`)
+    .argument('[path]', 'a certificate file, a directory, or host:port of a running node')
     .action(async (path: string | undefined, flags: Actions.Flags) => (await load()).show(path, flags));
 }

@@ -52,8 +52,8 @@ export class DevWatch {
       const leader = await this.untilLeader();
       if (this.isOver) return;
       if (leader === undefined) this.tell(this.lostMajority());
-      else if (leader === before) this.tell(`${leader} leads as before`);
-      else this.tell(`${leader} leads after ${secondsSince(startedAt)}`);
+      else if (leader === before) this.tell(`${leader} is still the leader`);
+      else this.tell(`${leader} is the leader after ${secondsSince(startedAt)}`);
     } finally {
       this.isLooking = false;
     }
@@ -73,7 +73,7 @@ export class DevWatch {
       });
       if (leader === undefined) continue;
       this.leader = leader;
-      this.tell(`${nodeId} is ready again after ${secondsSince(startedAt)}; ${leader} leads`);
+      this.tell(`${nodeId} is ready again after ${secondsSince(startedAt)}; ${leader} is the leader`);
       return;
     }
   }
@@ -87,8 +87,7 @@ export class DevWatch {
   }
 
   private lostMajority(): string {
-    const count = `${this.runningCount} of ${this.cluster.nodes.length} nodes run, which is no majority`;
-    return `${count}: reads and writes wait until more are started again`;
+    return `${this.runningCount} of ${this.cluster.nodes.length} nodes are running, which is not a majority: reads and writes wait until more are restarted`;
   }
 
   /** Another cluster may have the ports: then these processes are about to end, and say why. */
@@ -120,6 +119,6 @@ export function toleranceOf(nodes: number): string {
   const failures = Math.ceil(nodes / 2) - 1;
   if (failures === 0)
     return `${nodes === 1 ? '1 node tolerates' : '2 nodes tolerate'} no failure; 3 tolerate one`;
-  const others = nodes % 2 === 0 ? `, as ${nodes - 1} do` : '';
+  const others = nodes % 2 === 0 ? `, the same as ${nodes - 1}` : '';
   return `${nodes} nodes tolerate ${failures === 1 ? 'one failure' : `${failures} failures`}${others}`;
 }

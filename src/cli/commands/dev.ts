@@ -33,22 +33,25 @@ interface DevFlags {
 export function addDevCommand(program: Command): void {
   program
     .command('dev')
-    .description('run a whole cluster on this machine until Ctrl-C')
+    .description('run a local development cluster until Ctrl-C')
     .addOption(
-      new Option('--nodes <count>', 'how many nodes (default: 3)').argParser(integerParser(1, membersMax)),
+      new Option('--nodes <count>', 'number of nodes (default: 3)').argParser(integerParser(1, membersMax)),
     )
     .addOption(
-      new Option('--data-dir <folder>', 'where the data of all nodes lives; started again, it is all there')
+      new Option('--data-dir <folder>', 'directory for the data of all nodes, which is kept across restarts')
         .env('KVORUM_DATA_DIR')
         .default(join('.kvorum', 'dev')),
     )
     .addOption(
       new Option(
         '--port <number>',
-        `port of the first node, the others follow (default: ${defaultDevPort})`,
+        `port of the first node; the others use the following ports (default: ${defaultDevPort})`,
       ).argParser(integerParser(1, 65_535)),
     )
-    .option('--tls', 'with certificates, which are made once; a folder that has them keeps them')
+    .option(
+      '--tls',
+      'use mutual TLS with generated certificates; a data directory that has certificates always uses them',
+    )
     .action(async (flags: DevFlags) => {
       const ports = choosePorts(flags);
       await refuseTakenPort(ports);
@@ -78,7 +81,7 @@ export function choosePorts(flags: DevFlags): number[] {
   const from = flags.port ?? defaultDevPort;
   const nodes = flags.nodes ?? 3;
   if (from + nodes - 1 > 65_535)
-    throw new UsageError(`--port ${from} leaves no room for ${nodes} nodes below 65536`);
+    throw new UsageError(`--port ${from} is too high for ${nodes} nodes: all ports must be below 65536`);
   return Array.from({ length: nodes }, (_, index) => from + index);
 }
 
@@ -92,8 +95,7 @@ async function refuseTakenPort(ports: readonly number[]): Promise<void> {
   const other =
     first + otherPortsAfter + ports.length > 65_536 ? first - otherPortsAfter : first + otherPortsAfter;
   throw new UsageError(
-    `port ${port} of 127.0.0.1 ${why}: stop what uses it, or run a second cluster beside it with ` +
-      `--port ${other} --data-dir ${join('.kvorum', `dev-${other}`)}`,
+    `port ${port} of 127.0.0.1 ${why}: stop the process that uses it, or run a second cluster with --port ${other} --data-dir ${join('.kvorum', `dev-${other}`)}`,
   );
 }
 
@@ -140,7 +142,7 @@ class DevSession {
     this.watch?.end();
     this.progress.end();
     stopListening();
-    if (this.ready) say('stopping: every node closes (Ctrl-C again: at once)');
+    if (this.ready) say('stopping all nodes (press Ctrl-C again to exit immediately)');
     await Promise.all([this.client?.close().catch(() => undefined), this.cluster.stopAll()]);
     if (this.ready) say(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);
     else if (this.stopCode === exitCodes.ok) say('stopped before the cluster was ready');
@@ -169,7 +171,7 @@ class DevSession {
     const isDefault = this.cluster.nodes[0]?.address === `127.0.0.1:${defaultDevPort}`;
     const flags = isDefault ? '' : ` --endpoints ${endpoints}`;
     const command = commandName();
-    const keys = 'keys: k kill the leader with SIGKILL, r restart what is down, s status, q quit';
+    const keys = 'keys: k kill the leader with SIGKILL, r restart stopped nodes, s status, q quit';
     return [
       `endpoints ${endpoints}`,
       `data in ${shortPath(this.cluster.directory)}`,
@@ -256,7 +258,7 @@ class DevSession {
         this.onSignal();
         break;
       default:
-        say('keys: k kill the leader, r restart what is down, s status, q quit');
+        say('keys: k kill the leader, r restart stopped nodes, s status, q quit');
     }
   }
 
@@ -277,9 +279,9 @@ class DevSession {
 
   private restartDown(): void {
     const down = this.cluster.nodes.filter((node) => !this.cluster.isRunning(node.id));
-    if (down.length === 0) say('every node runs');
+    if (down.length === 0) say('all nodes are running');
     for (const node of down) {
-      say(`${node.id} starts again`);
+      say(`restarting ${node.id}`);
       this.cluster.start(node.id);
       this.report(this.watch?.afterStart(node.id));
     }

@@ -22,12 +22,11 @@ interface ExportFlags extends ClientFlags, RangeFlags {
 function addExport(program: Command): void {
   addRangeFlags(addClientFlags(program.command('export')))
     .description(
-      'keys as lines of JSON, all as of one revision: text as it is, other bytes as base64 in ' +
-        'keyBase64 and valueBase64',
+      'export keys at one revision as JSON lines; binary data is base64 in keyBase64 and valueBase64',
     )
-    .argument('[file]', 'replaced once all is there; by default stdout')
-    .option('--revision <revision>', 'as the store was at this revision', integerParser(1))
-    .option('--leased', 'also keys that end with a lease; import writes them without one')
+    .argument('[file]', 'output file, replaced only when the export is complete (default: stdout)')
+    .option('--revision <revision>', 'export the keys as of this revision', integerParser(1))
+    .option('--leased', 'include keys attached to a lease; import writes them without a lease')
     .action(async (file: string | undefined, flags: ExportFlags) => {
       const { exportEntries }: typeof Export = await import('../backups/export.js');
       const { revision, leased = false, json = false, timeout: timeoutMs } = flags;
@@ -49,22 +48,18 @@ interface ImportFlags extends ClientFlags {
 function addImport(program: Command): void {
   addClientFlags(program.command('import'))
     .description(
-      'write the keys of an export; those that have their value already are left alone, so that what was ' +
-        'interrupted is begun again by the same command',
+      'import the keys of an export; keys that already have the value are skipped, so the same command resumes an interrupted import',
     )
-    .argument('<file>', 'checked as a whole before anything is written; - reads it from stdin, line by line')
-    .option('--if-absent', 'leave keys as they are that exist')
-    .option(
-      '--if-unchanged',
-      'leave keys as they are that were written since the export; exit code 4 if any was',
-    )
+    .argument('<file>', 'export file, validated completely before any write; - streams it from stdin')
+    .option('--if-absent', 'skip keys that already exist')
+    .option('--if-unchanged', 'skip keys that were modified since the export; exit code 4 if there are any')
     .option(
       '--keep-revision',
       "do not raise the cluster's revision past the newest modRevision of the export",
     )
     .action(async (file: string, flags: ImportFlags) => {
       const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
-      if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent and --if-unchanged exclude each other');
+      if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
       const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
       const { importEntries }: typeof Import = await import('../backups/import.js');
       await interruptible(({ signal }) =>

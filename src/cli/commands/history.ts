@@ -28,12 +28,10 @@ interface HistoryFlags extends ClientFlags {
 
 function addHistory(program: Command): void {
   addClientFlags(program.command('history'))
-    .description(
-      'what became of a key, the newest change first; a line has the revision, a tab, and the value',
-    )
+    .description('show the changes of a key, newest first; each line has the revision, a tab and the value')
     .argument('<key>', keyWords, parseKey)
-    .option('--limit <count>', 'at most this many changes', integerParser(1, 10_000), 100)
-    .option('--revision <revision>', 'begin with what the key was at this revision', integerParser(1))
+    .option('--limit <count>', 'maximum number of changes', integerParser(1, 10_000), 100)
+    .option('--revision <revision>', "start from the key's state at this revision", integerParser(1))
     .action(async (key: Uint8Array, { limit, revision, ...flags }: HistoryFlags) => {
       const options = { limit, timeoutMs: flags.timeout, ...(revision === undefined ? {} : { revision }) };
       const changes = await withClient(flags, (client) => client.history(key, options));
@@ -59,9 +57,9 @@ export function valueOf(entry: Entry | undefined): string {
 
 function addDiff(program: Command): void {
   addRangeFlags(addClientFlags(program.command('diff')))
-    .description('the keys that differ between two revisions: a line with - is what was, one with + what is')
-    .argument('<from>', 'the earlier revision; 0: before the first write', integerParser(0))
-    .argument('[to]', 'the later one, by default the newest', integerParser(1))
+    .description('show the keys that differ between two revisions: - marks the old value, + the new value')
+    .argument('<from>', 'the earlier revision; 0 means before the first write', integerParser(0))
+    .argument('[to]', 'the later revision (default: the latest)', integerParser(1))
     .action(async (from: number, to: number | undefined, flags: ClientFlags & RangeFlags) => {
       const options = { ...rangeOf(flags), timeoutMs: flags.timeout };
       const differences = await withClient(flags, (client) => client.diff(from, to, options));
@@ -84,8 +82,10 @@ function differenceLines({ key, before, after }: Difference): string[] {
 
 function addUndo(program: Command): void {
   addClientFlags(program.command('undo'))
-    .description('write what the keys of a revision were before it; refused if one was written since')
-    .argument('<revision>', 'the revision to take back', integerParser(1))
+    .description(
+      'restore the keys that a revision changed to their previous state; fails if any was modified since',
+    )
+    .argument('<revision>', 'the revision to undo', integerParser(1))
     .action(async (revision: number, flags: ClientFlags) => {
       const done = await withClient(flags, (client) => client.undo(revision, { timeoutMs: flags.timeout }));
       if (flags.json) await writeJson(done);
@@ -96,8 +96,12 @@ function addUndo(program: Command): void {
 
 function addRevisionAt(program: Command): void {
   addClientFlags(program.command('revision-at'))
-    .description('the newest revision of a date, for --revision')
-    .argument('<date>', 'such as 2026-01-31T12:00:00Z, or how long ago: 90s, 10m, 2h', parseDate)
+    .description('print the latest revision at a given time, for use with --revision')
+    .argument(
+      '<date>',
+      'a date such as 2026-01-31T12:00:00Z, or a duration before now: 90s, 10m, 2h, 1d',
+      parseDate,
+    )
     .action(async (date: Date, flags: ClientFlags) => {
       const options = { timeoutMs: flags.timeout };
       const revision = await withClient(flags, (client) => client.revisionAt(date, options));
@@ -110,16 +114,18 @@ function parseDate(text: string): Date {
   if (/^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)) return new Date(Date.now() - parseDuration(text));
   const date = new Date(text);
   if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(date.getTime())) return date;
-  throw new InvalidArgumentError('It must be a date such as 2026-01-31T12:00:00Z, or a time such as 10m.');
+  throw new InvalidArgumentError(
+    'It must be a date such as 2026-01-31T12:00:00Z, or a duration such as 10m.',
+  );
 }
 
 function addCompact(program: Command): void {
   addClientFlags(program.command('compact'))
-    .description('forget history before a revision; what exists stays. There is no way back')
-    .argument('<revision>', 'the oldest one that is to stay readable', integerParser(1))
+    .description('permanently discard the history before a revision; current values are kept')
+    .argument('<revision>', 'the oldest revision that stays readable', integerParser(1))
     .action(async (revision: number, flags: ClientFlags) => {
       await withClient(flags, (client) => client.compact(revision, { timeoutMs: flags.timeout }));
       if (flags.json) await writeJson({ revision });
-      else await writeLine(`what was before revision ${revision} is forgotten`);
+      else await writeLine(`compacted the history before revision ${revision}`);
     });
 }

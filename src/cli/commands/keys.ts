@@ -30,7 +30,7 @@ interface ReadFlags extends ClientFlags {
 }
 
 /** Of every argument that is a key. */
-export const keyWords = 'text, with \\xNN for a byte and \\\\ for a backslash, as range prints it';
+export const keyWords = 'the key, with \\xNN for a byte and \\\\ for a backslash, as range prints it';
 
 export function addKeyCommands(program: Command): void {
   addPut(program);
@@ -51,26 +51,28 @@ function addPut(program: Command): void {
   addGuardFlag(addClientFlags(program.command('put')))
     .description('write a key; prints the revision of the write')
     .argument('<key>', keyWords, parseKey)
-    .argument('<value>', 'the value as it stands, or - to read its bytes from stdin')
+    .argument('<value>', 'the value, taken literally, or - to read its bytes from stdin')
     .addOption(
       new Option(
         '--if-revision <revision>',
-        'only if the key was last written at this revision; 0: only if it does not exist',
+        'only if the key was last modified at this revision; 0 means only if it does not exist',
       ).argParser(integerParser(0)),
     )
     .option('--if-absent', 'only if the key does not exist')
-    .option('--lease <id>', 'delete the key when this lease ends', parseLeaseId)
+    .option(
+      '--lease <id>',
+      'attach the key to this lease, which deletes it on expiry or revocation',
+      parseLeaseId,
+    )
     .addOption(
-      timeOption('--ttl <time>', 'delete the key so long after this, or a twentieth later').argParser(
-        parseTtl,
-      ),
+      timeOption('--ttl <time>', 'delete the key after this time, or up to 5% later').argParser(parseTtl),
     )
     .action(async (key: Uint8Array, value: string, flags: PutFlags) => {
       if (flags.ifAbsent && flags.ifRevision !== undefined) {
-        throw new UsageError('--if-absent and --if-revision exclude each other');
+        throw new UsageError('--if-absent cannot be used with --if-revision');
       }
       if (flags.lease !== undefined && flags.ttl !== undefined) {
-        throw new UsageError('--lease and --ttl exclude each other');
+        throw new UsageError('--lease cannot be used with --ttl');
       }
       const bytes = value === '-' ? await readStdin() : value;
       const { ifRevision, ifAbsent, lease, ttl: ttlMs, guard, timeout: timeoutMs } = flags;
@@ -84,7 +86,7 @@ function addPut(program: Command): void {
 
 function addGet(program: Command): void {
   addReadFlags(addClientFlags(program.command('get')))
-    .description('read a key; its value goes to stdout, to a pipe or file byte by byte')
+    .description('read a key and print its value; a pipe or file receives the exact bytes')
     .argument('<key>', keyWords, parseKey)
     .action(async (key: Uint8Array, flags: ReadFlags) => {
       const entry = await withClient(flags, (client) => client.get(key, readOptions(flags)));
@@ -109,7 +111,7 @@ function addDelete(program: Command): void {
     .action(async (key: Uint8Array | undefined, flags: ClientFlags & RangeFlags & GuardFlags) => {
       const range = rangeOf(flags);
       if ((key === undefined) === (range === undefined)) {
-        throw new UsageError('name a key, or a range by --prefix, --start, --end');
+        throw new UsageError('give either a key or a range (--prefix, --start, --end)');
       }
       if (flags.prefix?.length === 0) {
         throw new UsageError("--prefix must not be empty; to delete every key give --start ''");
@@ -132,9 +134,9 @@ interface RangeCommandFlags extends ReadFlags, RangeFlags {
 function addRange(program: Command): void {
   addReadFlags(addRangeFlags(addClientFlags(program.command('range'))))
     .description('read keys in byte order; one line per key, key and value separated by a tab')
-    .addOption(new Option('--limit <count>', 'at most this many keys').argParser(integerParser(1)))
-    .option('--reverse', 'from the last key downwards')
-    .option('--keys-only', 'leave the values out')
+    .addOption(new Option('--limit <count>', 'maximum number of keys').argParser(integerParser(1)))
+    .option('--reverse', 'list in descending order')
+    .option('--keys-only', 'print keys without their values')
     .action(async (flags: RangeCommandFlags) => {
       const keysOnly = flags.keysOnly === true;
       await withClient(flags, async (client) => {
@@ -169,9 +171,9 @@ function addCount(program: Command): void {
 export function addRangeFlags(command: Command): Command {
   const bound = (flags: string, words: string): Option => new Option(flags, words).argParser(parseKey);
   return command
-    .addOption(bound('--prefix <key>', 'every key that begins with this'))
-    .addOption(bound('--start <key>', 'from this key on'))
-    .addOption(bound('--end <key>', 'up to this key, not included'));
+    .addOption(bound('--prefix <key>', 'select the keys with this prefix'))
+    .addOption(bound('--start <key>', 'start of the range (inclusive)'))
+    .addOption(bound('--end <key>', 'end of the range (exclusive)'));
 }
 
 function addReadFlags(command: Command): Command {
@@ -179,12 +181,10 @@ function addReadFlags(command: Command): Command {
     .addOption(
       new Option(
         '--consistency <level>',
-        'linearizable (default), leaderLease, serializable, or a time: the largest staleness, such as 2s',
+        'linearizable (default), leaderLease, serializable, or a maximum staleness such as 2s',
       ).argParser(parseConsistency),
     )
-    .addOption(
-      new Option('--revision <revision>', 'as the store was at this revision').argParser(integerParser(1)),
-    );
+    .addOption(new Option('--revision <revision>', 'read as of this revision').argParser(integerParser(1)));
 }
 
 /** The range the flags name; `undefined` when they name none. */
@@ -192,7 +192,7 @@ export function rangeOf(flags: RangeFlags): RangeSelection | undefined {
   const { prefix, start, end } = flags;
   if (prefix !== undefined) {
     if (start !== undefined || end !== undefined) {
-      throw new UsageError('--prefix does not go together with --start and --end');
+      throw new UsageError('--prefix cannot be used with --start or --end');
     }
     return { prefix };
   }

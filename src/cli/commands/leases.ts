@@ -14,11 +14,13 @@ import {
 } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 
-const idWords = 'as grant and list print it';
+const idWords = 'the lease ID, as printed by grant and list';
 export const parseLeaseId = integerParser(1);
 
 export function addLeaseCommands(program: Command): void {
-  const lease = program.command('lease').description('keys that are deleted when nobody keeps their lease');
+  const lease = program
+    .command('lease')
+    .description('manage leases, which delete their keys unless they are renewed');
   addList(lease);
   addGrant(lease);
   addKeep(lease);
@@ -31,7 +33,7 @@ const seconds = (timeMs: number): string => `${Math.ceil(timeMs / 1_000)}s`;
 function addList(lease: Command): void {
   addClientFlags(lease.command('list'))
     .description(
-      'all leases that you may use: id, time, what is left of it, and number of keys, with tabs between',
+      'list the leases that you may use: ID, TTL, remaining time and number of keys, separated by tabs',
     )
     .action(async (flags: ClientFlags) => {
       const leases = await withClient(flags, (client) => client.leases({ timeoutMs: flags.timeout }));
@@ -45,8 +47,8 @@ function addList(lease: Command): void {
 
 function addGrant(lease: Command): void {
   addClientFlags(lease.command('grant'))
-    .description('begin a lease, and print its id, for put --lease')
-    .argument('<ttl>', 'how long it lives unless it is kept, such as 30s or 5m', parseTtl)
+    .description('create a lease and print its ID, for use with put --lease')
+    .argument('<ttl>', 'how long the lease lasts without renewal, such as 30s, 5m, 12h or 7d', parseTtl)
     .action(async (ttlMs: number, flags: ClientFlags) => {
       const id = await withClient(flags, (client) => client.grantLease({ ttlMs, timeoutMs: flags.timeout }));
       if (flags.json) await writeJson({ id, ttlMs });
@@ -58,7 +60,7 @@ function addKeep(lease: Command): void {
   addClientFlags(lease.command('keep'))
     .description('keep a lease alive until Ctrl-C')
     .argument('<id>', idWords, parseLeaseId)
-    .option('--once', 'begin its time anew, and end')
+    .option('--once', 'renew the lease once and exit')
     .action(async (id: number, flags: ClientFlags & { readonly once?: boolean }) => {
       await withClient(flags, (client) => keep(client, id, flags));
     });
@@ -89,7 +91,7 @@ async function keep(
 
 function addRevoke(lease: Command): void {
   addClientFlags(lease.command('revoke'))
-    .description('end a lease, and delete its keys; prints how many')
+    .description('revoke a lease and delete its keys; prints how many were deleted')
     .argument('<id>', idWords, parseLeaseId)
     .action(async (id: number, flags: ClientFlags) => {
       const options = { timeoutMs: flags.timeout };
@@ -101,7 +103,7 @@ function addRevoke(lease: Command): void {
 
 function addKeys(lease: Command): void {
   addClientFlags(lease.command('keys'))
-    .description('the keys of a lease')
+    .description('list the keys attached to a lease')
     .argument('<id>', idWords, parseLeaseId)
     .action(async (id: number, flags: ClientFlags) => {
       const options = { timeoutMs: flags.timeout };

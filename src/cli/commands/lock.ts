@@ -38,7 +38,7 @@ export function addLockCommands(program: Command): void {
 }
 
 function addTtlFlag(command: Command): Command {
-  const words = 'how long others wait when this process dies or is cut off';
+  const words = 'lease TTL, which is how long others wait if this process dies or is disconnected';
   return command.addOption(
     timeOption('--ttl <time>', words).argParser(parseTtl).default(defaultTtlMs, '15s'),
   );
@@ -46,16 +46,26 @@ function addTtlFlag(command: Command): Command {
 
 function addLock(program: Command): void {
   addTtlFlag(addClientFlags(program.command('lock')))
-    .description('hold a lock while a command runs; without one until Ctrl-C, and print its key and token')
-    .argument('<name>', 'what all say who are to take turns', parseText)
-    .argument('[command...]', 'behind --: run once the lock is held, and stopped when it is lost')
-    .addOption(
-      timeOption('--wait <time>', 'give up when it was not free for so long, or 0: at once').argParser(
-        parseWait,
-      ),
+    .description(
+      "hold a lock while a command runs; without a command, print the lock's key and fencing token and hold it until Ctrl-C",
     )
-    .option('--shared', 'hold it together with all others who share it')
-    .option('--places <count>', 'so many may hold it at once; all must say the same', integerParser(1, 1_000))
+    .argument('<name>', 'lock name', parseText)
+    .argument(
+      '[command...]',
+      'command after --; runs once the lock is acquired, and is stopped if the lock is lost',
+    )
+    .addOption(
+      timeOption(
+        '--wait <time>',
+        'how long to wait for the lock; 0 fails immediately if it is held',
+      ).argParser(parseWait),
+    )
+    .option('--shared', 'acquire a shared lock, which other shared holders can hold at the same time')
+    .option(
+      '--places <count>',
+      'allow this many holders at once (a semaphore); all holders must give the same count',
+      integerParser(1, 1_000),
+    )
     .action(async (name: string, command: readonly string[], flags: LockFlags) => {
       await withClient(flags, (client) => hold(client, name, command, flags), { needsLeader: true });
     });
@@ -106,14 +116,22 @@ interface ElectFlags extends HoldFlags {
 
 function addElect(program: Command): void {
   addTtlFlag(addClientFlags(program.command('elect')))
-    .description('stand for election, and run a command in each term, until it has ended by itself')
-    .argument('<name>', 'what all candidates say', parseText)
-    .argument('[command...]', 'behind --: run when it is elected, and stopped when the term is over')
-    .option('--value <value>', 'what others are told of this candidate, such as its address')
-    .option('--observe', 'only print who leads: each token and value, and \\none while nobody does')
+    .description(
+      'campaign in a leader election, and run a command whenever elected, until the command exits on its own',
+    )
+    .argument('<name>', 'election name', parseText)
+    .argument('[command...]', 'command after --; runs when elected, and is stopped when leadership is lost')
+    .option(
+      '--value <value>',
+      'value that observers see while this candidate is the leader, such as its address',
+    )
+    .option(
+      '--observe',
+      "do not campaign; print each leader's fencing token and value, or \\none while there is no leader",
+    )
     .action(async (name: string, command: readonly string[], flags: ElectFlags) => {
       if (flags.observe && (flags.value !== undefined || command.length > 0)) {
-        throw new UsageError('--observe only looks: it takes no --value and no command');
+        throw new UsageError('--observe cannot be used with --value or a command');
       }
       const act = flags.observe ? observe : stand;
       await withClient(flags, (client) => act(client, name, flags, command), { needsLeader: true });
@@ -138,7 +156,8 @@ async function stand(
         await tell(term, flags);
         await endOf(term.signal);
       }
-      if (!term.isHeld && !signal.aborted && !flags.json) say(`the term of ${name} is over; it stands again`);
+      if (!term.isHeld && !signal.aborted && !flags.json)
+        say(`lost the leadership of ${name}; campaigning again`);
       return exitCode;
     };
     const exitCode = await client.lead(name, runTerm, { ttlMs, value, signal });

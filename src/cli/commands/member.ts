@@ -14,23 +14,27 @@ const changeTimeoutMs = 30_000;
 export function addMemberCommands(program: Command): void {
   const member = program
     .command('member')
-    .description('who the members are: list, add, replace, remove, move');
+    .description('list and change the members of a cluster; a new node joins with `kvorum start --join`');
   addList(member);
   addToken(member);
-  addChange(member, 'promote', 'let a node that has joined vote now, also where an even number votes then');
+  addChange(
+    member,
+    'promote',
+    'promote a joined node to voter now, even if that makes the number of voters even',
+  );
   addReplace(member);
   addChange(
     member,
     'remove',
-    'end the membership of a node for good; it stops, and its data counts for nothing',
+    'remove a member permanently; the node stops, and its data can no longer be used',
   );
-  addChange(member, 'transfer', 'let another member lead');
+  addChange(member, 'transfer', 'transfer leadership to another member');
   addMove(member);
 }
 
 function addList(member: Command): void {
   addClientFlags(member.command('list'))
-    .description('every member as the leader sees it')
+    .description('list the members as the leader sees them')
     .action(async (flags: ClientFlags) => {
       const members = await withClient(flags, (client) => client.members.list({ timeoutMs: flags.timeout }));
       if (flags.json) await writeJson(members);
@@ -56,9 +60,9 @@ interface TokenFlags {
 function addToken(member: Command): void {
   member
     .command('token')
-    .description('let one node join: prints a token for `kvorum start --join`, to be kept secret')
-    .requiredOption('--data-dir <folder>', 'data folder of a member that runs on this machine')
-    .addOption(timeOption('--ttl <time>', 'how long the token is good').default(3_600_000, '1h'))
+    .description('print a secret token that lets one node join with `kvorum start --join`')
+    .requiredOption('--data-dir <folder>', 'data directory of a member that runs on this machine')
+    .addOption(timeOption('--ttl <time>', 'how long the token is valid').default(3_600_000, '1h'))
     .option('--json', 'print JSON: one document, or one line per record')
     .action(async ({ dataDir, ttl, json }: TokenFlags) => {
       const { makeJoinToken } = await import('../../server/local-folder.js');
@@ -71,7 +75,7 @@ function addToken(member: Command): void {
 function addChange(member: Command, name: 'promote' | 'remove' | 'transfer', words: string): void {
   addClientFlags(member.command(name))
     .description(words)
-    .argument('<id>', 'the member, as list prints it')
+    .argument('<id>', "the member's ID, as printed by list")
     .action((id: string, flags: ClientFlags) =>
       change(flags, { [name]: id }, async (client, before, options) => {
         await client.members[name](idNamed(before, id), options);
@@ -94,9 +98,9 @@ function whyUnchanged(
 
 function addReplace(member: Command): void {
   addClientFlags(member.command('replace'))
-    .description('let a node that has joined take the place of a member, in one step')
-    .argument('<id>', 'the member that leaves')
-    .argument('<by>', 'the one that takes its place')
+    .description('replace a member with a node that has joined, in one step')
+    .argument('<id>', 'the member to remove')
+    .argument('<by>', 'the node that replaces it')
     .action((id: string, by: string, flags: ClientFlags) =>
       change(flags, { replace: id, by }, async (client, before, options) => {
         const byId = idNamed(before, by);
@@ -110,8 +114,8 @@ function addReplace(member: Command): void {
 function addMove(member: Command): void {
   addClientFlags(member.command('move'))
     .alias('address')
-    .description('say where a member is reached from now on')
-    .argument('<id>', 'the member, as list prints it')
+    .description('change the address of a member')
+    .argument('<id>', "the member's ID, as printed by list")
     .argument('<address>', 'host:port')
     .action((id: string, address: string, flags: ClientFlags) =>
       change(flags, { move: id, address }, async (client, before, options) => {

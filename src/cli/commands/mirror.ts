@@ -37,28 +37,27 @@ const tellMs = 1_000;
 export function addMirrorCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('mirror')))
     .description(
-      'copy the keys to another cluster, and then everything that changes, until Ctrl-C; the same command ' +
-        'goes on where it was ended',
+      'copy keys to another cluster and replicate later changes until Ctrl-C; the same command resumes where it stopped',
     )
     .addOption(
       new Option(
         '--to <cluster>',
-        'the target: host:port of one or more nodes, or the name of a cluster of clusters.json',
+        'the target cluster: host:port of one or more nodes, or a name from clusters.json',
       )
         // No address is without a colon.
         .argParser((text) => (text.includes(':') ? parseEndpoints(text) : parseFilled(text)))
         .makeOptionMandatory(),
     )
-    .addOption(fileOption('--to-ca <file>', 'as --ca, for the target'))
-    .addOption(fileOption('--to-cert <file>', 'as --cert, for the target'))
-    .addOption(fileOption('--to-key <file>', 'as --key, for the target'))
+    .addOption(fileOption('--to-ca <file>', 'like --ca, for the target'))
+    .addOption(fileOption('--to-cert <file>', 'like --cert, for the target'))
+    .addOption(fileOption('--to-key <file>', 'like --key, for the target'))
     .option(
       '--overwrite',
-      'copy everything anew, whatever the target holds, and delete there what the source does not have',
+      "copy everything again even if the target has data, and delete the target's keys that the source does not have",
     )
     .option(
       '--switch-over',
-      'end once the target has all that was written before this command, and leave it a cluster of its own',
+      'exit once the target has every write made before this command, and make it an independent cluster',
     )
     .addOption(
       new Option(
@@ -136,23 +135,22 @@ async function follow(
     if (json) tell();
     else if (signal.aborted) {
       const command = overwrite ? 'the same command without --overwrite' : 'the same command';
-      say(`stopped ${wordsOf(mirror.progress())}; ${command} goes on there`);
+      say(`stopped ${wordsOf(mirror.progress())}; run ${command} to resume`);
     }
   }
   if (mirror.warning !== undefined) say(mirror.warning);
   if (switchOver && !json) {
-    say(`the target is a cluster of its own now; it was ${wordsOf(mirror.progress())}`);
+    say(`the target is now an independent cluster; it was ${wordsOf(mirror.progress())}`);
   }
 }
 
-const stateWords = { catchingUp: ', catching up', stalled: ', which hears of nothing new', ended: '' };
+const stateWords = { catchingUp: ', catching up', stalled: ', stalled', ended: '' };
 
 function wordsOf(progress: MirrorModule.MirrorProgress | undefined): string {
   if (progress === undefined) return 'at the beginning';
   const { phase, revision, written, state, lagMs, trouble } = progress;
   if (trouble !== undefined) return `at revision ${revision} of the source: ${trouble}`;
-  if (phase === 'copying')
-    return `in the copy of revision ${revision} of the source, ${written} keys written`;
+  if (phase === 'copying') return `while copying revision ${revision} of the source, ${written} keys written`;
   const lag = state === 'live' ? `, ${lagMs} ms behind` : stateWords[state];
   return `at revision ${revision} of the source${lag}`;
 }

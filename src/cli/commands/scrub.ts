@@ -62,10 +62,12 @@ export function nodesToScrub(
     ({ reachable, state }) => !reachable || (wanted === undefined && state === 'catchingUp'),
   );
   if (unfit === undefined) return chosen;
-  const fact = `node ${unfit.id} is ${unfit.reachable ? 'catching up' : 'unreachable'}`;
-  const advice =
-    'a corrupt node stops, which could cost the quorum; wait for it, or choose a node with --node';
-  throw new KvorumError('UNAVAILABLE', wanted === undefined ? `${fact}: ${advice}` : fact);
+  throw new KvorumError(
+    'UNAVAILABLE',
+    wanted === undefined
+      ? `node ${unfit.id} is ${unfit.reachable ? 'catching up' : 'unreachable'}: a corrupt node stops, which could cost the quorum; wait for it, or choose a node with --node`
+      : `node ${unfit.id} is unreachable`,
+  );
 }
 
 /** Prints the result, and returns what is corrupt. */

@@ -56,7 +56,9 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
   const known = dataDirectory === undefined ? undefined : ownFolderAt(dataDirectory);
   const name = flags.node ?? known?.name;
   if (name === undefined || dataDirectory === undefined) {
-    throw new UsageError('which node is it? Give --node (or KVORUM_NODE), or the --data-dir of a member');
+    throw new UsageError(
+      'cannot tell which node to start: give --node (or KVORUM_NODE), or the --data-dir of a member',
+    );
   }
   const { loadClusterFile, parseClusterConfig } = await import('../../server/config/cluster-file.js');
   const readCluster = (): ClusterConfig => {
@@ -133,18 +135,21 @@ function checkFlags({ join, token, replace, learner, restore }: PlaceFlags): voi
   if (join !== undefined) joinEndpoints(join);
   if (join !== undefined && restore !== undefined) {
     throw new UsageError(
-      '--restore begins a cluster, --join enters one that is there: leave out one of them',
+      '--restore cannot be used with --join: --restore creates a cluster, and --join enters an existing one',
     );
   }
   if (join !== undefined && token === undefined) {
-    const where = 'made where a member runs, with `kvorum member token --data-dir <its folder>`';
-    throw new UsageError(`--join needs --token (or KVORUM_JOIN_TOKEN): ${where}`);
+    throw new UsageError(
+      '--join needs --token (or KVORUM_JOIN_TOKEN): create one on the machine of a member with `kvorum member token --data-dir <its data directory>`',
+    );
   }
   if (join === undefined && (replace !== undefined || learner === true)) {
     throw new UsageError('--replace and --learner are for a node that joins: give --join as well');
   }
   if (replace !== undefined && learner === true) {
-    throw new UsageError('--learner never votes, so it replaces nobody: leave out one of the two');
+    throw new UsageError(
+      '--learner cannot be used with --replace: a learner never votes, so it cannot replace a member',
+    );
   }
 }
 
@@ -153,13 +158,14 @@ function checkSameTls(endpoint: string, isNodeSecure: boolean): void {
   const { ca, cert, key } = clientCertificates();
   const hasCertificates = (ca ?? cert ?? key) !== undefined;
   if (isNodeSecure && !hasCertificates && !endpoint.startsWith('wss://')) {
-    const fact = 'the cluster file has `tls`, and the cluster would be asked without';
-    const advice = 'give the certificate of a user as well (KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY)';
-    throw new UsageError(`${fact}: ${advice}`);
+    throw new UsageError(
+      'the cluster file has `tls`, but the join request would be sent without TLS: also give a user certificate (KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY)',
+    );
   }
   if (!isNodeSecure && hasCertificates) {
-    const fact = 'the cluster is asked with TLS (KVORUM_CA), and this node would speak without';
-    throw new UsageError(`${fact}: give it a cluster file with \`name\` and \`tls\` (--cluster)`);
+    throw new UsageError(
+      'the join request would use TLS (KVORUM_CA), but this node would not: give it a cluster file with `name` and `tls` (--cluster)',
+    );
   }
 }
 
@@ -171,9 +177,10 @@ function noMemberError(name: string, address: string, dataDirectory: string): Us
 }
 
 function withoutAddress(name: string, { cluster, join: joins }: PlaceFlags): string {
-  if (joins !== undefined) return 'where do the others reach this node? Give --address host:port';
+  if (joins !== undefined)
+    return 'this node has no address for other members to connect to: give --address host:port';
   if (cluster !== undefined) return `the cluster file does not list node ${name}; a node joins with --join`;
-  return 'a node that is part of no cluster yet needs --cluster FILE, or --join to become a member of one';
+  return 'a new node needs --cluster FILE to bootstrap a cluster, or --join to join one';
 }
 
 async function joinOptions(
@@ -219,6 +226,6 @@ function clientCertificates(): Pick<ClientFlags, 'ca' | 'cert' | 'key'> {
 
 /** Says how far the newcomer is. */
 function sayJoined(id: string, isLearner: boolean): void {
-  const next = isLearner ? 'it gets the data' : 'it votes once it has caught up';
+  const next = isLearner ? 'it replicates the data without voting' : 'it votes once it has caught up';
   say(`joined the cluster as ${id}; ${next} (see \`kvorum member list\`)`);
 }

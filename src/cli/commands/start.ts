@@ -37,61 +37,57 @@ export function addStartCommand(program: Command): void {
     .addOption(
       new Option(
         '--cluster <file>',
-        'JSON file with the members that form the cluster, and settings; who has joined needs none',
+        'JSON file with the initial members and the settings; optional for a node that has joined',
       ).env('KVORUM_CLUSTER'),
     )
     .addOption(
-      new Option('--node <id>', 'which member this node is (default: what the data folder says)').env(
-        'KVORUM_NODE',
-      ),
+      new Option('--node <id>', 'ID of this node (default: read from the data directory)').env('KVORUM_NODE'),
     )
     .addOption(
-      new Option('--data-dir <folder>', "this node's own data folder (default: .kvorum/<id>)").env(
+      new Option('--data-dir <folder>', 'data directory of this node (default: .kvorum/<id>)').env(
         'KVORUM_DATA_DIR',
       ),
     )
     .addOption(
-      new Option('--join <host:port>', 'become a member of the cluster that answers there').env(
-        'KVORUM_JOIN',
-      ),
+      new Option('--join <host:port>', 'join the existing cluster at this address').env('KVORUM_JOIN'),
     )
     .addOption(
-      new Option('--token <token>', 'with --join: what `kvorum member token` has printed').env(
+      new Option('--token <token>', 'with --join: the token printed by `kvorum member token`').env(
         'KVORUM_JOIN_TOKEN',
       ),
     )
-    .option('--replace <id>', 'with --join: the member whose place it takes once it has caught up')
-    .option('--learner', 'with --join: have the data and answer reads, and never vote')
+    .option('--replace <id>', 'with --join: the member that this node replaces once it has caught up')
+    .option('--learner', 'with --join: replicate the data and serve reads, but never vote')
     .option(
       '--restore <file>',
-      'begin a new cluster with this backup, on the smallest id of the cluster file; the others start empty',
+      'create a new cluster from this backup; use it on the node with the smallest ID in the cluster file, and start the others empty',
     )
     .addOption(
       new Option(
         '--address <host:port>',
-        'where the others and clients reach it (default: what the members or the cluster file say)',
+        'address advertised to peers and clients (default: from the membership or the cluster file)',
       ).env('KVORUM_ADDRESS'),
     )
     .addOption(
       new Option(
         '--listen <host:port>',
-        'where it binds, such as 0.0.0.0:7401 (default: "listen" of the cluster file, else the address)',
+        'address to bind, such as 0.0.0.0:7401 (default: "listen" in the cluster file, else the advertised address)',
       ).env('KVORUM_LISTEN'),
     )
     .addOption(
       new Option(
         '--health <host:port>',
-        'answers /livez and /readyz in the open there (default: "health" of the cluster file)',
+        'serve /livez and /readyz at this address, without TLS or authentication (default: "health" in the cluster file)',
       ).env('KVORUM_HEALTH'),
     )
     .addOption(
-      new Option('--insecure', 'listen where other machines get, although nobody has to prove who he is').env(
+      new Option('--insecure', 'allow a non-loopback address without TLS or client authentication').env(
         'KVORUM_INSECURE',
       ),
     )
     .addOption(memoryBudgetOption())
     .addOption(
-      new Option('--log-level <level>', 'how much is logged to stderr')
+      new Option('--log-level <level>', 'minimum level of the messages logged to stderr')
         .env('KVORUM_LOG_LEVEL')
         .choices(logLevels)
         .default('info'),
@@ -101,7 +97,7 @@ export function addStartCommand(program: Command): void {
 }
 
 function memoryBudgetOption(): Option {
-  const words = 'for data kept in memory, such as 1GiB (default: "memory" of the cluster file, else 112MiB)';
+  const words = 'memory budget for data, such as 1GiB (default: "memory" in the cluster file, else 112MiB)';
   return new Option('--memory-budget <size>', words).env('KVORUM_MEMORY_BUDGET').argParser(parseSize);
 }
 

@@ -104,7 +104,7 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
   const leader = status.leader ?? (status.hasQuorum === true ? 'not reached' : 'none');
   return [
     `cluster ${status.clusterId ?? 'unknown'}, leader ${leader}, term ${status.term}`,
-    ...(status.principal === undefined ? [] : [`asked as ${status.principal}`]),
+    ...(status.principal === undefined ? [] : [`authenticated as ${status.principal}`]),
     ...fitColumns([head, ...rows], rightAligned, width),
     ...[...quorumLines(status), ...status.nodes.flatMap(capacityLines)].map((line) => visible(line)),
     ...status.nodes
@@ -112,7 +112,7 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
       .map(({ id, trouble = '' }) => visible(`${id}: ${trouble}`)),
     ...status.nodes
       .filter((node) => !node.reachable)
-      .map(({ id, reason = 'no answer' }) =>
+      .map(({ id, reason = 'no response' }) =>
         visible(reason.startsWith(`${id} `) ? reason : `${id}: ${reason}`),
       ),
   ];

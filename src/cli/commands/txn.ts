@@ -13,9 +13,9 @@ import { entryToJson, writeJson, writeLine } from '../terminal/output.js';
 export function addTransactionCommand(program: Command): void {
   addGuardFlag(addClientFlags(program.command('txn')))
     .description(
-      'several writes and reads at once: of success, or of failure (exit code 4) if a compare does not hold',
+      'run a transaction: its success steps if every compare holds, otherwise its failure steps (exit code 4)',
     )
-    .argument('<file>', 'YAML or JSON with compare, success and failure; - reads it from stdin')
+    .argument('<file>', 'YAML or JSON file with compare, success and failure; - reads it from stdin')
     .action(async (file: string, flags: ClientFlags & GuardFlags) => {
       const bytes = file === '-' ? await readStdin() : await fileOf(file);
       // No other command waits for what reads YAML, nor opens its files.

@@ -14,13 +14,14 @@ interface UpgradeFlags extends ClientFlags {
 }
 
 const noWayDown =
-  'There is no way down: once raised, no node of the cluster can run an older version again, and no older ' +
-  'backup of a single node can join.';
+  'The upgrade cannot be undone: afterwards no node of the cluster can run an older version, and no node restored from an older copy of its data can join.';
 
 export function addUpgradeCommand(program: Command): void {
   addClientFlags(program.command('upgrade'))
-    .description('raise the format level once every node runs the newer version; there is no way down')
-    .option('--yes', 'do not ask')
+    .description(
+      "upgrade the cluster's format level once every node runs the newer version; it cannot be undone",
+    )
+    .option('--yes', 'do not ask for confirmation')
     .action((flags: UpgradeFlags) => withClient(flags, (client) => upgrade(client, flags)));
 }
 
@@ -33,7 +34,8 @@ async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void
   if (plan.kind === 'nothing') {
     const { level } = plan;
     if (flags.json) await writeJson({ formatLevel: level, raised: false });
-    else await writeLine(`the cluster is at format level ${level}, the highest that all of its nodes know`);
+    else
+      await writeLine(`the cluster is at format level ${level}, the highest that all of its nodes support`);
     return;
   }
   if (!flags.json) say(noWayDown);
@@ -55,8 +57,10 @@ export type UpgradePlan =
 export function planOf({ nodes, leader }: ClusterStatus): UpgradePlan {
   const silent = nodes.filter((node) => !node.reachable).map((node) => node.id);
   if (silent.length > 0) {
-    const fact = `no answer from ${silent.join(', ')}: every node must be running to be upgraded`;
-    throw new KvorumError('UNAVAILABLE', `${fact}; start it`);
+    throw new KvorumError(
+      'UNAVAILABLE',
+      `no response from ${silent.join(', ')}: every node must be running for an upgrade; start it`,
+    );
   }
   const leading = nodes.find((node) => node.id === leader);
   if (leading === undefined) throw new KvorumError('UNAVAILABLE', 'the cluster has no leader now: try again');
@@ -81,8 +85,8 @@ type Raise = Extract<UpgradePlan, { kind: 'raise' }>;
 async function isConfirmed({ from, to }: Raise, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {
     const why = json
-      ? '--json leaves no place for a question'
-      : 'this is not a terminal, so nobody can be asked';
+      ? 'cannot ask for confirmation with --json'
+      : 'cannot ask for confirmation because stdin is not a terminal';
     throw new UsageError(`${why}: add --yes to raise the format level`);
   }
   return (await ask(`Raise the format level from ${from} to ${to}? Type yes: `)).toLowerCase() === 'yes';

@@ -28,12 +28,12 @@ interface WatchFlags extends ClientFlags, RangeFlags {
 
 export function addWatchCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('watch')))
-    .description('print what changes, until Ctrl-C: revision, key and value, with tabs between them')
+    .description('print changes until Ctrl-C: revision, key and value, separated by tabs')
     .argument('[key]', keyWords, parseKey)
-    .option('--from <revision>', 'begin with the changes of this revision', integerParser(1))
-    .option('--current', 'begin with what there is')
-    .option('--previous', 'print behind each value what it was before')
-    .option('--exec <command>', 'print nothing; run this for each change, one after the other')
+    .option('--from <revision>', 'start with the changes of this revision', integerParser(1))
+    .option('--current', 'start with the current keys and values')
+    .option('--previous', 'also print the previous value after each new value')
+    .option('--exec <command>', 'run this shell command for each change, one at a time, instead of printing')
     .action(async (key: Uint8Array | undefined, flags: WatchFlags) => {
       const options = optionsOf(key, flags);
       await withClient(flags, (client) => follow(client, options, flags), { needsLeader: true });
@@ -44,9 +44,9 @@ function optionsOf(key: Uint8Array | undefined, flags: WatchFlags): WatchOptions
   const { from, current, previous, exec } = flags;
   const range = rangeOf(flags);
   if (key !== undefined && range !== undefined) {
-    throw new UsageError('name a key, or a range by --prefix, --start, --end, not both');
+    throw new UsageError('give either a key or a range (--prefix, --start, --end), not both');
   }
-  if (current && from !== undefined) throw new UsageError('--current and --from exclude each other');
+  if (current && from !== undefined) throw new UsageError('--current cannot be used with --from');
   if (exec?.trim() === '') throw new UsageError('--exec needs a command');
   return { key, ...range, startRevision: from, current, previous };
 }
@@ -95,7 +95,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     if (endedBy === undefined) throw error;
   } finally {
     clearInterval(stalls);
-    if (next !== undefined) say(flags.json ? jsonOf({ from: next }) : `go on with --from ${next}`);
+    if (next !== undefined) say(flags.json ? jsonOf({ from: next }) : `resume with --from ${next}`);
     if (endedBy !== undefined) process.exitCode = exitCodeOfSignal(endedBy);
   }
 }
@@ -117,10 +117,10 @@ function tellerOfStalls(watch: Watch): () => void {
   let looks = 0;
   return () => {
     if (watch.status.state === 'stalled') {
-      if (++looks === stalledLooks) say('no node knows what is newest now; the watch waits for one');
+      if (++looks === stalledLooks) say('the watch is stalled: waiting for an up-to-date node');
       return;
     }
-    if (looks >= stalledLooks) say('the watch goes on');
+    if (looks >= stalledLooks) say('the watch has resumed');
     looks = 0;
   };
 }

@@ -135,13 +135,14 @@ export class Mirror {
       await target.status({ signal }),
     ];
     if (sourceId === targetId) {
-      throw new KvorumError('IDENTITY', `source and target are one cluster, ${sourceId}`);
+      throw new KvorumError('IDENTITY', `the source and the target are the same cluster, ${sourceId}`);
     }
     const ofSource = entry && parseRecord(entry.value);
     if (ofSource?.source === targetId && ofSource.phase !== 'released') {
-      const fact = 'the source is itself a mirror of the target, and each would follow the other';
-      const advice = `end that mirror with --switch-over, or delete the key ${recordKey} of the source`;
-      throw new KvorumError('IDENTITY', `${fact}: ${advice}`);
+      throw new KvorumError(
+        'IDENTITY',
+        `the source is itself a mirror of the target, so each would follow the other: end that mirror with --switch-over, or delete the key ${recordKey} of the source`,
+      );
     }
     return sourceId;
   }
@@ -154,9 +155,10 @@ export class Mirror {
       signal,
     })) {
       if (!isMirrored(entry)) continue;
-      const fact = `the target has keys of its own, such as ${escapeKey(entry.key)}`;
-      const warning = 'if it was switched over to, it is in use and no mirror should write to it';
-      throw new KvorumError('CONFLICT', `${fact}: ${warning}; ${overwriteAdvice}`);
+      throw new KvorumError(
+        'CONFLICT',
+        `the target has keys of its own, such as ${escapeKey(entry.key)}: if it has taken over, it is in use and no mirror should write to it; ${overwriteAdvice}`,
+      );
     }
   }
 
@@ -237,8 +239,10 @@ export class Mirror {
     const { clusterId = record.source } = await options.source.status();
     const refusal = refusalOf(record, { ...record, source: clusterId });
     if (refusal !== undefined) return refusal;
-    const fact = `the source does not remember any more what changed after revision ${record.revision}`;
-    const advice = 'a longer history.keepMs there gives more time';
-    return new KvorumError('COMPACTED', `${fact} (${advice}); ${overwriteAdvice}`, { cause: error });
+    return new KvorumError(
+      'COMPACTED',
+      `the source has compacted the changes after revision ${record.revision} (a longer history.keepMs on the source allows longer interruptions); ${overwriteAdvice}`,
+      { cause: error },
+    );
   }
 }

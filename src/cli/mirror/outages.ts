@@ -33,7 +33,7 @@ export class Outages {
       error.code !== 'CLOSED' &&
       (error.retryable || error.outcome !== 'none');
     if (!passes) throw error;
-    this.trouble = `the ${who} does not answer: ${error.message}`;
+    this.trouble = `the ${who} is not responding: ${error.message}`;
     await this.env.pause(pauseMs);
   }
 

@@ -77,7 +77,7 @@ function throughOf({ through, throughBase64 }: Partial<Record<string, unknown>>)
 
 /** What ends every refusal to go on by itself. */
 export const overwriteAdvice =
-  '--overwrite copies everything anew, and deletes from the target what the source does not have';
+  "--overwrite copies everything again, and deletes the target's keys that the source does not have";
 
 /** Refuses a target that has taken over. `--overwrite` is not enough: it may stand in a service file. */
 export function releasedError({ source, revision }: MirrorRecord): KvorumError {
@@ -93,16 +93,21 @@ export function refusalOf(
   wanted: Pick<MirrorRecord, 'source' | 'range'>,
 ): KvorumError | undefined {
   if (record === undefined) {
-    const fact = `the key ${recordKey} of the target holds something that no mirror has written`;
-    return new KvorumError('CONFLICT', `${fact}; ${overwriteAdvice}`);
+    return new KvorumError(
+      'CONFLICT',
+      `the key ${recordKey} of the target is not a valid mirror record; ${overwriteAdvice}`,
+    );
   }
   if (record.source !== wanted.source) {
-    const fact = `the target is a mirror of cluster ${record.source}, the source is cluster ${wanted.source}`;
-    const why = 'another one, or restored from a backup since';
-    return new KvorumError('IDENTITY', `${fact}: ${why}; ${overwriteAdvice}`);
+    return new KvorumError(
+      'IDENTITY',
+      `the target is a mirror of cluster ${record.source}, but the source is cluster ${wanted.source}: it is a different cluster, or was restored from a backup; ${overwriteAdvice}`,
+    );
   }
   const [before, now] = [JSON.stringify(record.range), JSON.stringify(wanted.range)];
   if (before === now) return undefined;
-  const fact = `the target is a mirror of the range ${before} ({} is everything), not of ${now}`;
-  return new KvorumError('CONFLICT', `${fact}; name that range, or another target; ${overwriteAdvice}`);
+  return new KvorumError(
+    'CONFLICT',
+    `the target is a mirror of the range ${before} ({} means all keys), not of ${now}; give that range, or another target; ${overwriteAdvice}`,
+  );
 }

@@ -64,6 +64,8 @@ export class MirrorTarget {
 }
 
 function overtaken(): KvorumError {
-  const fact = 'another mirror, or somebody else, has written to the record of the target';
-  return new KvorumError('CONFLICT', `${fact} (${recordKey}): this one stops, and has changed nothing since`);
+  return new KvorumError(
+    'CONFLICT',
+    `another mirror or client has modified the target's mirror record (${recordKey}): this mirror has stopped, and has written nothing since`,
+  );
 }

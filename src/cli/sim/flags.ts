@@ -34,25 +34,27 @@ export function refuseContradictions(
   shrinkFlags: ReadonlySet<string>,
 ): void {
   if (flags.messages === true && flags.replay === undefined) {
-    throw new UsageError('--messages goes with --replay');
+    throw new UsageError('--messages requires --replay');
   }
   if (flags.shape !== undefined && (flags.faults ?? flags.nodes) !== undefined) {
-    throw new UsageError('--shape draws nodes and faults of its own: not with --faults or --nodes');
+    throw new UsageError(
+      '--shape chooses its own nodes and faults, so it cannot be used with --faults or --nodes',
+    );
   }
   const chosen = flags.faults ?? flags.nodes ?? flags.shape ?? flags.replay;
   if (flags.floors === true && chosen !== undefined) {
     throw new UsageError(
-      '--floors is for seeds of every kind: not with --faults, --nodes, --shape or --replay',
+      '--floors (--min-coverage) needs unrestricted seeds, so it cannot be used with --faults, --nodes, --shape or --replay',
     );
   }
   if (flags.floors === true && flags.minutes === undefined && (flags.seeds ?? seedsDefault) < manySeeds) {
     throw new UsageError(
-      `--floors needs --seeds ${manySeeds} or more: fewer may miss what is rare by chance`,
+      `--floors needs --seeds ${manySeeds} or more: fewer seeds may miss rare events by chance`,
     );
   }
   const ofSeeds = (['seeds', 'seed', 'minutes'] as const).find(isGiven);
   if (flags.replay !== undefined && ofSeeds !== undefined) {
-    throw new UsageError(`--replay runs one plan: not with --${ofSeeds}`);
+    throw new UsageError(`--replay runs one plan, so it cannot be used with --${ofSeeds}`);
   }
   if (shrinkFlags.size > 1) throw new UsageError('give --shrink or --no-shrink, not both');
 }

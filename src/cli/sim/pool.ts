@@ -44,7 +44,7 @@ export class SimPool {
       const fail = (message: string): void => finish({ kind: 'error', message }, false);
       const cancel = (): void => finish(undefined, false);
       const patience = setTimeout(() => {
-        fail(`the run did not come to its end within ${jobPatienceMs / 1000} s`);
+        fail(`the run did not finish within ${jobPatienceMs / 1000} s`);
       }, jobPatienceMs);
       const onMessage = (answer: Answer): void => {
         patience.refresh();
@@ -52,7 +52,7 @@ export class SimPool {
         else finish(answer, true);
       };
       const onError = (error: unknown): void => fail(error instanceof Error ? error.message : String(error));
-      const onExit = (code: number): void => fail(`the worker ended by itself with code ${code}`);
+      const onExit = (code: number): void => fail(`the worker exited unexpectedly with code ${code}`);
       this.onStop.add(cancel);
       worker.on('message', onMessage).on('error', onError).on('exit', onExit);
       worker.postMessage(job);

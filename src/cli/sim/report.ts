@@ -132,10 +132,11 @@ export class SimReport {
     if (this.failed > this.failures.length)
       lines.push(`… ${this.failed - this.failures.length} more failures`);
     if (this.hasFloors && this.missed === undefined)
-      lines.push(`whether anything is too rare was not looked at: ${this.seeds} of ${manySeeds} seeds`);
+      lines.push(`minimum coverage was not checked: only ${this.seeds} of ${manySeeds} seeds ran`);
     for (const { name, seedsMin } of this.missed ?? []) {
-      const fact = `in ${this.seedsWith(name)} of ${this.seeds} seeds, should be in ${seedsMin}`;
-      lines.push(`${paint('red', 'too rare')}: ${name}: ${fact}`);
+      lines.push(
+        `${paint('red', 'too rare')}: ${name}: in ${this.seedsWith(name)} of ${this.seeds} seeds, should be in ${seedsMin}`,
+      );
     }
     lines.push(`${this.outcome}${this.interrupted ? ', interrupted' : ''}`);
     lines.push(`${this.progress}, ${this.verified} run twice`);
@@ -177,8 +178,8 @@ function failureOf(report: RunReport, kind: FailureKind): Failure {
   }
   const first = divergence?.first;
   const differ =
-    first === undefined ? 'in another place each time' : `first ${first.one}, then ${first.other}`;
-  const message = `two runs of the plan part after event ${divergence?.eventsEqual}: ${differ}`;
+    first === undefined ? 'at a different point each time' : `first ${first.one}, then ${first.other}`;
+  const message = `two runs of the plan diverge after event ${divergence?.eventsEqual}: ${differ}`;
   return { ...facts, promise: 'determinism', where: 'simulator', message };
 }
 
@@ -199,7 +200,7 @@ function failureLines({
     `${paint('red', `seed ${seed}`)}: ${kind}, breaks ${promise} on ${where}: ${head}`,
     ...rest.slice(0, 8).map((line) => `  ${line}`),
     `  ${nodes} nodes; faults: ${families.join(', ') || 'none'}`,
-    ...(events === undefined ? [] : [`  made small: ${events} faults and operations`]),
+    ...(events === undefined ? [] : [`  shrunk to ${events} faults and operations`]),
     ...files.map((file) => `  ${file}`),
     '',
   ];

@@ -40,34 +40,44 @@ export function addSimCommand(program: Command): void {
   const shrinkFlags = new Set<string>();
   for (const name of ['shrink', 'no-shrink']) command.on(`option:${name}`, () => shrinkFlags.add(name));
   command
-    .description('run the node in a simulated world with faults and check every promise')
+    .description('run deterministic simulations with injected faults, and check every invariant')
     .addOption(
-      new Option('--seeds <count>', `how many seeds (default ${seedsDefault})`).argParser(integerParser(1)),
+      new Option('--seeds <count>', `number of seeds to run (default: ${seedsDefault})`).argParser(
+        integerParser(1),
+      ),
     )
     .addOption(
-      new Option('--seed <seed>', 'the first: a number, or any text, such as a commit hash')
+      new Option('--seed <seed>', 'first seed: a number, or any text, such as a commit hash')
         .argParser(parseSeed)
         .default(1),
     )
-    .addOption(new Option('--minutes <count>', 'until the time is over').argParser(parseMinutes))
+    .addOption(new Option('--minutes <count>', 'run seeds for this many minutes').argParser(parseMinutes))
     .addOption(
-      new Option('--nodes <count>', 'size of the cluster; drawn if absent').argParser(
+      new Option('--nodes <count>', 'number of nodes (default: chosen by the seed)').argParser(
         integerParser(1, membersMax),
       ),
     )
     .addOption(
-      new Option('--faults <list>', 'only these: none, or some of the names below').argParser(parseFaults),
+      new Option('--faults <list>', 'inject only these faults: none, or some of the names below').argParser(
+        parseFaults,
+      ),
     )
-    .addOption(new Option('--shape <name>', 'only runs that bring about one situation').choices(shapeNames))
+    .addOption(new Option('--shape <name>', 'run only this scenario').choices(shapeNames))
     .option('--replay <plan>', 'run a plan file, or the plan of a seed (a number), and print its trace')
-    .option('--messages', 'with --replay: every message too')
-    .option('--trace-json <file>', 'write the trace of the replay, or of the first failure, as lines of JSON')
-    .option('--shrink', 'make the failing plan small; the first failure of seeds is, unless told otherwise')
-    .option('--no-shrink', 'leave it as it is')
-    .option('--floors', `fail also when ${manySeeds} seeds or more met too little of what is rare`)
-    .option('--out <folder>', `where failing plans and their traces go (default: "${defaultFolder}")`)
+    .option('--messages', 'with --replay: also print every network message')
+    .option('--trace-json <file>', 'write the trace of the replay, or of the first failure, as JSON lines')
+    .option(
+      '--shrink',
+      'minimize the failing plan; on by default for the first failing seed, off for --replay',
+    )
+    .option('--no-shrink', 'do not minimize the failing plan')
+    .option(
+      '--floors',
+      `also fail if rare events occurred in too few seeds; needs at least ${manySeeds} seeds`,
+    )
+    .option('--out <folder>', `directory for failing plans and their traces (default: "${defaultFolder}")`)
     .addOption(
-      new Option('--workers <count>', 'threads')
+      new Option('--workers <count>', 'number of worker threads')
         .argParser(integerParser(1, 256))
         .default(availableParallelism(), 'one per processor'),
     )
@@ -82,10 +92,10 @@ export function addSimCommand(program: Command): void {
 const helpText = `
 Faults: ${familyNames.join(', ')}
 
-Exit codes: 0 all seeds passed, 1 the command itself failed or --floors found too little, 2 usage,
-  ${exitCodes.safety} a promise to clients or between nodes broke,
-  ${exitCodes.liveness} the cluster did not come to rest after faults, or a leader stayed without a quorum,
-  ${exitCodes.determinism} two runs of one plan differed, ${exitCodes.exception} something threw or stopped,
+Exit codes: 0 all seeds passed, 1 the command itself failed or --floors found too little coverage, 2 usage,
+  ${exitCodes.safety} a safety invariant was violated,
+  ${exitCodes.liveness} the cluster did not recover after faults, or a leader did not step down without a quorum,
+  ${exitCodes.determinism} two runs of one plan differed, ${exitCodes.exception} an exception or unexpected stop,
   ${exitCodes.interrupted} Ctrl-C`;
 
 async function runSim(flags: SimFlags): Promise<void> {
@@ -150,7 +160,7 @@ async function search(flags: SimFlags, pool: SimPool, report: SimReport, firstPl
       } else if (result.kind === 'error') {
         const failure = report.addError(seed, result.message);
         if (failure !== undefined) firstPlans.push(planOf(seed, options));
-        progress.interrupt(`seed ${seed}: the simulator fell over`);
+        progress.interrupt(`seed ${seed}: the simulator crashed`);
       }
     }
   };
@@ -165,7 +175,7 @@ async function shrinkFailure(flags: SimFlags, pool: SimPool, failure: Failure, p
   // Two runs that differ cannot be made small by running.
   if (failure.kind === 'determinism' || pool.isStopped) return;
   let words = '';
-  const progress = new Progress(`making seed ${failure.seed} small:`, () => words);
+  const progress = new Progress(`shrinking seed ${failure.seed}:`, () => words);
   const result = await pool.run(
     { kind: 'shrink', plan, secondsMax: shrinkSecondsMax },
     ({ progress: now }) => {
@@ -173,7 +183,7 @@ async function shrinkFailure(flags: SimFlags, pool: SimPool, failure: Failure, p
     },
   );
   progress.end();
-  if (result?.kind === 'error') say(`it could not be made small: ${result.message}`);
+  if (result?.kind === 'error') say(`the plan could not be shrunk: ${result.message}`);
   if (result?.kind !== 'shrunk') return;
   const { plan: small, report } = result.shrunk;
   failure.events = sizeOf(small);
@@ -238,7 +248,9 @@ function planToReplay(text: string, flags: SimFlags): Plan {
   if (isSeed) return planOf(Number(text), planOptions(flags));
   const ignored = (['nodes', 'faults', 'shape'] as const).find((name) => flags[name] !== undefined);
   if (ignored !== undefined) {
-    throw new UsageError(`--replay ${text} is a plan file, which says it all: not with --${ignored}`);
+    throw new UsageError(
+      `--replay ${text} is a plan file, which defines the whole run, so it cannot be used with --${ignored}`,
+    );
   }
   return planFromFile(text);
 }
@@ -270,7 +282,7 @@ function chaosPlanWords(text: string, path: string): string | undefined {
     if (typeof seed !== 'number' || typeof nodes !== 'number' || typeof durationMs !== 'number')
       return undefined;
     const command = `kvorum chaos --seed ${seed} --nodes ${nodes} --seconds ${durationMs / 1_000}`;
-    return `${path} is the plan of a chaos run on real processes; the same faults again: ${command}`;
+    return `${path} is the plan of a chaos run on real processes; to repeat its faults, run ${command}`;
   } catch {
     return undefined;
   }
@@ -286,7 +298,7 @@ function planOptions({ nodes, faults, shape }: SimFlags): PlanOptions {
 
 /** A number stands for itself, any other text for the number it hashes to. */
 export function parseSeed(text: string): number {
-  if (text === '') throw new InvalidArgumentError('It must be a number or a text.');
+  if (text === '') throw new InvalidArgumentError('It must be a number or non-empty text.');
   const isNumber = /^\d+$/.test(text) && Number(text) <= 0xffff_ffff;
   return isNumber ? Number(text) : streamOf(text);
 }

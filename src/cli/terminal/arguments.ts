@@ -13,8 +13,7 @@ export function checkArguments(argv: readonly string[]): void {
   const broken = argv.find((argument) => lostBytes.test(argument));
   if (broken === undefined) return;
   throw new UsageError(
-    `the argument ${JSON.stringify(broken.slice(0, 100))} holds bytes that are not UTF-8, which get lost ` +
-      'on the way: in a key write such a byte as \\xNN; give a value through stdin, with - in its place',
+    `the argument ${JSON.stringify(broken.slice(0, 100))} contains bytes that are not UTF-8, which cannot be passed intact: in a key, write such a byte as \\xNN; for a value, give - and pass it on stdin`,
   );
 }
 
@@ -36,7 +35,7 @@ const otherNames: Readonly<Record<string, string>> = {
 export function checkCommandName(argv: readonly string[]): void {
   const [name = ''] = argv;
   if (!Object.hasOwn(otherNames, name)) return;
-  throw new UsageError(`there is no command ${name}: it is kvorum ${otherNames[name]} here`);
+  throw new UsageError(`unknown command ${name}: use kvorum ${otherNames[name]}`);
 }
 
 /** Whether a command line asks for JSON. What follows `--` is no option. */

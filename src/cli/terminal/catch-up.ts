@@ -42,6 +42,6 @@ export async function showCatchUp({ look, wait, say }: CatchUpSurroundings): Pro
 
 function lineOf({ appliedIndex, snapshotBytes, trouble }: CatchUpLook, goal: number): string {
   const snapshot = snapshotBytes === 0 ? '' : `, ${formatBytes(snapshotBytes)} of a snapshot received`;
-  const seen = trouble === '' ? '' : ` (the leader says: ${trouble})`;
+  const seen = trouble === '' ? '' : ` (the leader reports: ${trouble})`;
   return `catching up: entry ${appliedIndex} of ${goal}${snapshot}${seen}`;
 }

@@ -73,7 +73,10 @@ function fieldsOf(path: string, name: string): unknown {
     const { code, message } = error as NodeJS.ErrnoException;
     if (error instanceof SyntaxError)
       throw new UsageError(`${path} cannot be read: invalid JSON at ${message}`);
-    if (code === 'ENOENT') throw new UsageError(`there is no ${path} with the cluster ${name}: ${example}`);
+    if (code === 'ENOENT')
+      throw new UsageError(
+        `${path} does not exist: create it and define the cluster ${name}, for example ${example}`,
+      );
     throw new UsageError(`${path} cannot be read: ${message}`);
   }
   if (!isObject(clusters)) throw new UsageError(`${path} must be an object, such as ${example}`);
@@ -90,11 +93,12 @@ function readOwn(path: string): Uint8Array {
     // Windows has neither accounts of this kind nor such modes.
     const account = process.getuid?.();
     if (account !== undefined && uid !== account && uid !== 0) {
-      throw new UsageError(`${path} belongs to another account, which could lead you to another cluster`);
+      throw new UsageError(`${path} belongs to another account, which could redirect you to another cluster`);
     }
     if (account !== undefined && (mode & 0o022) !== 0) {
-      const fact = `${path} may be written by others, who could lead you to another cluster`;
-      throw new UsageError(`${fact}: chmod go-w ${path}`);
+      throw new UsageError(
+        `${path} is writable by other users, who could redirect you to another cluster: run chmod go-w ${path}`,
+      );
     }
     return readFileSync(descriptor);
   } finally {
@@ -113,11 +117,11 @@ function clusterOf(fields: unknown, folder: string, refuse: Refuse): NamedCluste
   const textOf = (name: keyof NamedCluster): string | undefined => {
     const value = fields[name];
     if (value === undefined || (typeof value === 'string' && value !== '')) return value;
-    return refuse(name, 'must be text, and not empty');
+    return refuse(name, 'must be a non-empty string');
   };
   const fileOf = (name: keyof NamedCluster): string | undefined => {
     const file = textOf(name);
-    if (file?.includes('-----BEGIN')) refuse(name, 'must be the path of a file, and not what is in it');
+    if (file?.includes('-----BEGIN')) refuse(name, 'must be the path of a file, not its contents');
     return file === undefined ? undefined : resolve(folder, file);
   };
   return {
@@ -136,14 +140,14 @@ function endpointsOf(value: unknown, refuse: Refuse): string[] {
   try {
     return parseEndpoints(value.join(','));
   } catch (error) {
-    return refuse('endpoints', `is wrong: ${(error as Error).message}`);
+    return refuse('endpoints', `is invalid: ${(error as Error).message}`);
   }
 }
 
 /** So that nobody acts as somebody else for having mixed up two files. */
 function checkUser({ user, cert }: NamedCluster, refuse: Refuse): void {
   if (user === undefined) return;
-  if (cert === undefined) return refuse('user', 'needs cert, which proves it');
+  if (cert === undefined) return refuse('user', 'requires the field cert');
   let found: string[];
   try {
     const own = readCertificates({ source: cert, text: decodeText(readFileSync(cert)) }).find(
@@ -155,5 +159,5 @@ function checkUser({ user, cert }: NamedCluster, refuse: Refuse): void {
     return refuse('cert', `cannot be read: ${(error as Error).message}`);
   }
   if (found.includes(`user ${user}`)) return;
-  refuse('user', `is ${user}, and ${cert} is that of ${found.length === 0 ? 'no user' : found.join(', ')}`);
+  refuse('user', `is ${user}, but ${cert} identifies ${found.length === 0 ? 'no user' : found.join(', ')}`);
 }

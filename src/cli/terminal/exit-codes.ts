@@ -34,23 +34,23 @@ export type ExitKind = keyof typeof exitCodes;
 
 /** What each code means: for the page of the command line, and for errors that have no words of their own. */
 export const exitCodeWords: Readonly<Record<ExitKind, string>> = {
-  ok: 'done',
-  failure: 'failed; the message says why',
-  usage: 'wrong command line, environment variable, cluster file or argument; a key or value over its limit',
+  ok: 'success',
+  failure: 'failure; see the error message',
+  usage:
+    'invalid command line, environment variable, cluster file or argument; a key or value over its limit',
   keyNotFound: 'key not found',
   conflict: 'conflict: the condition did not hold',
   unavailable: 'unavailable: no quorum, no leader, or a limit reached; try again',
   timeout: 'timed out',
-  denied: 'denied: it belongs to somebody else, or the nodes let this user in no more',
+  denied: 'denied: the resource belongs to another user, or the nodes no longer accept this user',
   lockLost: '`lock`: the lock was lost, and the command stopped',
   safety:
-    '`sim`, `chaos`: a promise was broken; `status`: members do not hold the same; `scrub`: a node is corrupt',
+    '`sim`, `chaos`: a safety guarantee was violated; `status`: the members have diverged; `scrub`: a node is corrupt',
   liveness:
-    '`sim`, `chaos`: the cluster did not come to rest after the faults, or a leader stayed without a ' +
-    'quorum',
+    '`sim`, `chaos`: the cluster did not recover after the faults, or a leader did not step down without a quorum',
   determinism: '`sim`: two runs of one plan differed',
-  exception: '`sim`, `chaos`: something threw, or a node ended by itself',
-  interrupted: 'ended by Ctrl-C',
+  exception: '`sim`, `chaos`: an exception was thrown, or a node exited unexpectedly',
+  interrupted: 'interrupted by Ctrl-C',
 };
 
 /** A wrong command line; the message names the option. Exit code 2. */

@@ -26,7 +26,7 @@ export function makeFolder(option: string, path: string): void {
       mkdirSync(folder, { mode: 0o700 });
     } catch (error) {
       // Another process may have made it meanwhile.
-      if (!isFolder(folder)) throw refusal(option, path, 'cannot be made', error);
+      if (!isFolder(folder)) throw refusal(option, path, 'cannot be created', error);
     }
   }
 }
@@ -69,8 +69,8 @@ function levelsOf(option: string, path: string): { lowest: string; missing: stri
       missing.unshift(at);
       continue;
     }
-    const what = at === resolve(path) ? `${path} is a file` : `${path} lies below ${at}, which is a file`;
-    throw new UsageError(`${option} ${what}; give a new or empty folder`);
+    const what = at === resolve(path) ? `${path} is a file` : `${path} is under ${at}, which is a file`;
+    throw new UsageError(`${option} ${what}; give a new or empty directory`);
   }
 }
 

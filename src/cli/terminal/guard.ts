@@ -12,7 +12,10 @@ export interface GuardFlags {
 
 export function addGuardFlag(command: Command): Command {
   return command.addOption(
-    new Option('--guard <key@token>', 'only while this lock is held, as kvorum lock gives it to its command')
+    new Option(
+      '--guard <key@token>',
+      'write only while this lock is held; kvorum lock sets this for the command that it runs',
+    )
       .env('KVORUM_GUARD')
       .argParser(parseGuard),
   );

@@ -38,14 +38,16 @@ export function addClientFlags(command: Command): Command {
           .argParser(parseEndpoints)
           .default(defaultEndpoints, defaultEndpoints.join(',')),
       )
-      .addOption(fileOption('--ca <file>', 'connect with TLS, to nodes of these authorities', 'KVORUM_CA'))
-      .addOption(fileOption('--cert <file>', 'who you are: your certificate for the cluster', 'KVORUM_CERT'))
+      .addOption(fileOption('--ca <file>', 'connect with TLS, and trust these CA certificates', 'KVORUM_CA'))
+      .addOption(
+        fileOption('--cert <file>', 'client certificate that identifies you to the cluster', 'KVORUM_CERT'),
+      )
       // KVORUM_KEY is the key of a change, for what `watch --exec` runs.
       .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
       .addOption(
         new Option(
           '--cluster-name <name>',
-          'take all of that from this cluster of ~/.config/kvorum/clusters.json',
+          'read the endpoints and TLS files of this cluster from ~/.config/kvorum/clusters.json',
         )
           .env('KVORUM_CLUSTER_NAME')
           .argParser(parseFilled),
@@ -92,9 +94,10 @@ export function timeoutOption(words: string, defaultMs: number): Option {
 
 /** An option that takes a time: all say how it is written. */
 export function timeOption(flags: string, words: string): Option {
-  return new Option(flags, `${words}: a number with its unit (ms, s or m), such as 500ms or 5s`).argParser(
-    parseDuration,
-  );
+  return new Option(
+    flags,
+    `${words}: a number with its unit (ms, s, m, h or d), such as 500ms or 5s`,
+  ).argParser(parseDuration);
 }
 
 /** Milliseconds as people and `--timeout` write them: `5s`, `250ms`. */

@@ -66,9 +66,15 @@ export async function writeData(data: string | Uint8Array): Promise<void> {
 
 function stdoutError(cause: NodeJS.ErrnoException): KvorumError {
   const { message, code: errno } = cause;
-  const advice = errno === 'EPIPE' ? 'see why its reader has ended' : 'make some room, or write it elsewhere';
-  const fact = `cannot write to stdout (${message}), so what it got is not whole`;
-  return new KvorumError('DISK', `${fact}: ${advice}`, { details: { errno }, cause });
+  const advice =
+    errno === 'EPIPE'
+      ? 'check why the reading process exited'
+      : 'free some disk space, or write it elsewhere';
+  return new KvorumError(
+    'DISK',
+    `cannot write to stdout (${message}), so the output is incomplete: ${advice}`,
+    { details: { errno }, cause },
+  );
 }
 
 export async function writeLine(line: string): Promise<void> {
@@ -90,7 +96,7 @@ export function say(text: string): void {
     unsaid += 1;
     return;
   }
-  if (unsaid > 0) stderr.write(`(${unsaid} lines were left out: nobody read them)\n`);
+  if (unsaid > 0) stderr.write(`(${unsaid} lines were dropped because stderr was not being read)\n`);
   unsaid = 0;
   stderr.write(`${harmless(text)}\n`);
 }
