@@ -54,7 +54,7 @@ export interface ChaosOptions {
   onOrders(orders: readonly OrderRecord[]): void;
   onFault(record: FaultRecord): void;
   /** What is being done now. */
-  onPhase(words: string): void;
+  onPhase(words: string, isLoad?: boolean): void;
 }
 
 export type Convergence =
@@ -214,7 +214,7 @@ export class ChaosRun {
       await this.startNodes();
       if (mirror !== undefined) onPhase('starting the mirror');
       await mirror?.start(signal);
-      onPhase('loading and tormenting the cluster');
+      onPhase('running the load and injecting faults', true);
       const loadFromNs = this.clock.nowNs();
       if (!signal.aborted) await this.startLoads();
       await Promise.all([this.injector.run(plan.faults), pause(plan.durationMs, signal)]);

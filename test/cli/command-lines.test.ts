@@ -2,7 +2,7 @@
 
 import type { OptionValues } from 'commander';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { commandsOf, createProgram } from '../../src/cli/main.js';
+import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
 import { normalizeEnvironment } from '../../src/cli/terminal/environment.js';
 
 afterEach(() => void vi.unstubAllEnvs());
@@ -40,6 +40,33 @@ describe('an argument that starts with a hyphen', () => {
 
   test('asks for the help if it stands alone', async () => {
     await expect(parse('put', '--help')).rejects.toMatchObject({ exitCode: 0 });
+  });
+});
+
+describe('an alias', () => {
+  test.each([
+    ['sim --min-coverage', 'sim --floors', { floors: true }],
+    ['chaos --min-coverage', 'chaos --floors', { floors: true }],
+    ['lock a --permits 2', 'lock a --places 2', { places: 2 }],
+    ['lease keep-alive 7 --once', 'lease keep 7 --once', { once: true }],
+    ['cert show --dir d', 'cert show --folder d', { folder: 'd' }],
+    ['cert init shop --dir=d', 'cert init shop --folder=d', { folder: 'd' }],
+    ['start --chaos-dir d', 'start --chaos-folder d', { chaosFolder: 'd' }],
+  ])('%s means the same as %s', async (alias, original, options) => {
+    const parsed = await parse(...alias.split(' '));
+    expect(parsed.options).toMatchObject(options);
+    expect(parsed).toEqual(await parse(...original.split(' ')));
+  });
+
+  test.each([
+    ['sim', '--min-coverage, --floors'],
+    ['chaos', '--min-coverage, --floors'],
+    ['lock', '--permits, --places <count>'],
+    ['lease keep', 'keep|keep-alive'],
+    ['cert init', '--dir, --folder <folder>'],
+  ])('is listed beside the original in the help of %s', async (name, spellings) => {
+    const commands = commandsOf(await createProgram(name.split(' ')));
+    expect(commands.find((command) => nameOf(command) === name)?.helpInformation()).toContain(spellings);
   });
 });
 

@@ -40,17 +40,21 @@ function argumentRow(argument: Argument): string[] {
   return [`\`${name}\``, words(argument.description), ''];
 }
 
-const optionHead = ['option', 'what it is', 'default'];
+const optionHead = ['option', 'description', 'default'];
 
 function commandLines(command: Command): string {
   const names = command.registeredArguments.map((argument) => argumentRow(argument)[0]?.replaceAll('`', ''));
   const options = command.options.filter((option) => !option.hidden);
   const own = options.filter((option) => !isShared(option));
   const rows = [...command.registeredArguments.map(argumentRow), ...own.map(optionRow)];
-  const talks = own.length < options.length ? ' Also the shared options.' : '';
+  const talks = own.length < options.length ? ' Also takes the shared options.' : '';
   const head = `### \`kvorum ${[nameOf(command), ...names].join(' ')}\``;
   const [first = '', ...rest] = words(command.description());
-  const about = `${first.toUpperCase()}${rest.join('')}.${talks}`;
+  const aliases = command
+    .aliases()
+    .map((alias) => ` Alias: \`${alias}\`.`)
+    .join('');
+  const about = `${first.toUpperCase()}${rest.join('')}.${aliases}${talks}`;
   return [head, about, ...(rows.length === 0 ? [] : [table(optionHead, rows)])].join('\n\n');
 }
 
@@ -70,7 +74,7 @@ const sections: Readonly<Record<string, string>> = {
   'Shared options': table(optionHead, shared.map(optionRow)),
   Commands: commands.map(commandLines).join('\n\n'),
   'Exit codes': table(
-    ['code', 'what it means'],
+    ['code', 'meaning'],
     (Object.keys(exitCodes) as ExitKind[]).map((kind) => [String(exitCodes[kind]), exitCodeWords[kind]]),
   ),
   'Environment variables': table(['variable', 'instead of'], variableRows()),

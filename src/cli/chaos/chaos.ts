@@ -111,7 +111,10 @@ export function addChaosCommand(program: Command): void {
       '--mirror',
       'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end',
     )
-    .option('--floors', 'also fail if the run tested too little, for example on an overloaded machine')
+    .option(
+      '--min-coverage, --floors',
+      'also fail if the run tested too little, for example on an overloaded machine',
+    )
     .option('--json', 'print the verdict and statistics as one JSON document')
     .addHelpText('after', helpText)
     .action(async (flags: ChaosFlags) => {
@@ -329,15 +332,14 @@ class ChaosSession {
       onOperations: (operations) => folder.addOperations(operations),
       onOrders: (orders) => folder.addOrders(orders),
       onFault: (record) => folder.addFault(record),
-      onPhase: (words) => this.onPhase(words),
+      onPhase: (words, isLoad) => this.onPhase(words, isLoad),
     };
   }
 
-  private onPhase(words: string): void {
+  private onPhase(words: string, isLoad = false): void {
     this.progress?.end();
     this.startedAtMs = performance.now();
     const { durationMs } = this.folder.plan;
-    const isLoad = words.startsWith('loading');
     this.progress = new Progress(words, () => {
       const elapsedMs = performance.now() - this.startedAtMs;
       if (!isLoad) return `(${(elapsedMs / 1_000).toFixed(0)} s)`;

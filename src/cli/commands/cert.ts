@@ -27,7 +27,7 @@ const daysMax = 36_500;
 
 function addFlags(command: Command): Command {
   return command
-    .option('--folder <folder>', 'directory of the certificates', defaultFolder)
+    .option('--dir, --folder <folder>', 'directory of the certificates', defaultFolder)
     .option('--json', 'print JSON: one line per certificate');
 }
 

@@ -58,6 +58,7 @@ function addGrant(lease: Command): void {
 
 function addKeep(lease: Command): void {
   addClientFlags(lease.command('keep'))
+    .alias('keep-alive')
     .description('keep a lease alive until Ctrl-C')
     .argument('<id>', idWords, parseLeaseId)
     .option('--once', 'renew the lease once and exit')

@@ -62,7 +62,7 @@ function addLock(program: Command): void {
     )
     .option('--shared', 'acquire a shared lock, which other shared holders can hold at the same time')
     .option(
-      '--places <count>',
+      '--permits, --places <count>',
       'allow this many holders at once (a semaphore); all holders must give the same count',
       integerParser(1, 1_000),
     )

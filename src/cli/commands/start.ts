@@ -92,7 +92,7 @@ export function addStartCommand(program: Command): void {
         .choices(logLevels)
         .default('info'),
     )
-    .addOption(new Option('--chaos-folder <folder>').hideHelp())
+    .addOption(new Option('--chaos-dir, --chaos-folder <folder>').hideHelp())
     .action(runStart);
 }
 

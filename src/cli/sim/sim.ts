@@ -72,7 +72,7 @@ export function addSimCommand(program: Command): void {
     )
     .option('--no-shrink', 'do not minimize the failing plan')
     .option(
-      '--floors',
+      '--min-coverage, --floors',
       `also fail if rare events occurred in too few seeds; needs at least ${manySeeds} seeds`,
     )
     .option('--out <folder>', `directory for failing plans and their traces (default: "${defaultFolder}")`)

@@ -91,8 +91,9 @@ function errorToJson(error: unknown): Record<string, unknown> {
 
 function errorLines(error: unknown): string[] {
   if (KvorumError.is(error)) {
-    const isUnsaid = error.outcome === 'unknown' && !error.message.includes('may have taken effect');
-    const line = `${error.code}: ${error.message}${isUnsaid ? '; it may have taken effect' : ''}`;
+    const advice =
+      error.outcome === 'unknown' ? ' (outcome unknown: check whether it was applied before you retry)' : '';
+    const line = `${error.code}: ${error.message}${advice}`;
     const lines = [`${paint('red', 'error')} ${visible(line)}`];
     if (error instanceof ConflictError && error.current !== undefined) {
       const value = escapeBytes(error.current.value);
