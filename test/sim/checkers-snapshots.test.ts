@@ -302,7 +302,7 @@ describe('stores of replicas', () => {
     };
     expect(judge(changed('M/applied', otherHash))).toEqual([expect.stringContaining('content hash')]);
     const stranger = [...store, { key: 'X/1', value: new Uint8Array(1) }];
-    expect(judge(stranger)).toEqual([expect.stringContaining('the record "X/1" is of no kind')]);
+    expect(judge(stranger)).toEqual([expect.stringContaining('the record "X/1" has an unknown kind')]);
     expect(judge(changed('L/', () => undefined))).toEqual([expect.stringContaining('the head of key')]);
     expect(judge(changed('T/', () => undefined))).toEqual([expect.stringContaining('the head of key')]);
     const [head] = store.filter(({ key }) => key.startsWith('L/'));

@@ -56,7 +56,7 @@ describe('a disk', () => {
     const { machine, stores, disk } = diskWith();
     fileOfTen(disk);
     const words = damageDisk('misdirected', 0.1, machine, stores)?.words ?? '';
-    expect(words).toMatch(/^unit 1 of file 1 had been written to unit \d+$/);
+    expect(words).toMatch(/^sector 1 of file 1 was written to sector \d+$/);
     const to = 512 * Number(words.split(' ').at(-1));
     expect(to).toBeGreaterThan(512);
     expect(to + 512).toBeLessThanOrEqual(7_168);

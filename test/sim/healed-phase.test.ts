@@ -63,7 +63,7 @@ describe('a core', () => {
     const plan = planFor(5, coreWithout(5, { 0: 'dead', 1: 'cut', 2: 'mute' }));
     const { violations, virtualMs } = runSimulation(plan);
     expect(violations[0]).toMatchObject({ id: 'availability' });
-    expect(violations[0]?.message).toMatch(/^0 of \d clients could read and write \d+ ms after the healing/);
+    expect(violations[0]?.message).toMatch(/^0 of \d clients could read and write \d+ ms after healing/);
     expect(virtualMs).toBeLessThan(4_000 + 20 * 600 + 4_200);
   });
 

@@ -87,7 +87,7 @@ describe('a plan is refused', () => {
   });
 
   it('when it is of another version, naming both', () => {
-    expect(refusalOf('formatVersion', 7)).toMatch(/formatVersion is 7, this kvorum knows 1/);
+    expect(refusalOf('formatVersion', 7)).toMatch(/formatVersion is 7, but this kvorum supports only 1/);
     expect(refusalOf('formatVersion', undefined)).toMatch(/no formatVersion/);
   });
 
@@ -101,15 +101,15 @@ describe('a plan is refused', () => {
     ['knobs.segmentByte', 1, 'knobs.segmentByte is not known'],
     ['machines', [], 'machines is empty'],
     ['machines', {}, 'machines is {}, not a list'],
-    ['machines[1].name', 'n1', 'machines[1].name is "n1" for the second time'],
-    ['clients[0].name', 'n2', 'clients[0].name is "n2" for the second time'],
+    ['machines[1].name', 'n1', 'machines[1].name is "n1", which is already in use'],
+    ['clients[0].name', 'n2', 'clients[0].name is "n2", which is already in use'],
     ['operations[4].kind', 'watch', 'operations[4].kind is "watch", not one of'],
     ['operations[4].client', 99, 'operations[4].client is 99, the positions are 0 to'],
-    ['operations[4].atMs', 0, 'operations[4].atMs is 0, before the'],
+    ['operations[4].atMs', 0, 'operations[4].atMs is 0, earlier than the'],
     ['faults[0].kind', 'meteor', 'faults[0].kind is "meteor"; the known faults are cut, flap'],
     ['faults[0].kind', undefined, 'faults[0].kind is missing'],
     ['faults[0]', 'crash', 'faults[0].kind is missing'],
-    ['faults[0].atMs', 19_999, 'before the 19999 above it'],
+    ['faults[0].atMs', 19_999, 'earlier than the previous item at 19999'],
     ['core', { nodes: [0, 1], others: [] }, 'core must name each of the positions 0 to 4 once'],
     ['core', { nodes: [0], others: [1, 2, 3, 4].map((node) => ({ node, state: 'dead' })) }, 'a majority'],
     ['machines[1].clockRate', 1e9, 'machines[1].clockRate is 1000000000, it must be from 0.99 to 1.01'],
@@ -143,12 +143,16 @@ describe('a plan is refused', () => {
   });
 
   it.each([
-    [[], {}, 'steps are 0: a transaction has one or more'],
-    [[{ op: 'append', key: 'a' }], { kind: 'put' }, 'steps are 1: a transaction has one or more, a put none'],
+    [[], {}, 'steps has 0 items for a transaction'],
+    [[{ op: 'append', key: 'a' }], { kind: 'put' }, 'steps has 1 items for a put'],
     [[{ op: 'pop', key: 'a' }], {}, 'steps[0].op is "pop", not one of append, list, add, set'],
-    [[{ op: 'list', key: 'b' }], {}, 'key is "a", which none of its steps is about'],
-    [['append', 'list'].map((op) => ({ op, key: 'a' })), {}, 'steps[1].key is that of an earlier step'],
-    [[{ op: 'add', key: 'a' }], { readsFirst: true }, 'readsFirst is true, but a step is about a set'],
+    [[{ op: 'list', key: 'b' }], {}, 'key is "a", which none of its steps uses'],
+    [
+      ['append', 'list'].map((op) => ({ op, key: 'a' })),
+      {},
+      'steps[1].key repeats the key of an earlier step',
+    ],
+    [[{ op: 'add', key: 'a' }], { readsFirst: true }, 'readsFirst is true, but a step uses a set'],
   ])('when a transaction cannot be done: %j', (steps, others, words) => {
     const operation = { atMs: 0, client: 0, kind: 'transaction', key: 'a', condition: 'any', valueBytes: 1 };
     expect(refusalOf('operations', [{ ...operation, steps, ...others }])).toContain(`operations[0].${words}`);
@@ -184,6 +188,6 @@ describe('a plan is refused', () => {
       return { kind: 'damage', atMs: 500, node, downMs: 10, damage: 'wipe', position: 0 };
     };
     const text = JSON.stringify({ ...plan, faults: [wipe(0), wipe(1)] });
-    expect(refusalOfText(text)).toMatch(/damages 2 of 3 machines, at most 1/);
+    expect(refusalOfText(text)).toMatch(/corrupts 2 of 3 machines, but the cluster survives at most 1/);
   });
 });

@@ -126,9 +126,13 @@ describe('the atlas', () => {
 
   it('refuses plans that nobody could survive, and says what is wrong', () => {
     expect(() => checkAtlas(3, [rot(0), rot(0)])).not.toThrow();
-    expect(() => checkAtlas(3, [rot(0), rot(1)])).toThrow(/damages 2 of 3 machines, at most 1/);
-    expect(() => checkAtlas(1, [rot(0)])).toThrow(/damages 1 of 1 machines, at most 0/);
+    expect(() => checkAtlas(3, [rot(0), rot(1)])).toThrow(
+      /corrupts 2 of 3 machines, but the cluster survives at most 1/,
+    );
+    expect(() => checkAtlas(1, [rot(0)])).toThrow(
+      /corrupts 1 of 1 machines, but the cluster survives at most 0/,
+    );
     expect(() => checkAtlas(5, [wipe(0), wipe(1)])).not.toThrow();
-    expect(() => checkAtlas(5, [wipe(0), rot(1)])).toThrow(/wipes one machine and damages another/);
+    expect(() => checkAtlas(5, [wipe(0), rot(1)])).toThrow(/wipes one machine and corrupts another/);
   });
 });

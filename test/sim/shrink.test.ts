@@ -102,7 +102,7 @@ describe('shrinking', () => {
   });
 
   it('refuses a plan that breaks nothing', () => {
-    expect(() => shrinkPlan(plan, { check: () => undefined })).toThrow(/breaks no promise/);
+    expect(() => shrinkPlan(plan, { check: () => undefined })).toThrow(/violates no invariant/);
   });
 });
 

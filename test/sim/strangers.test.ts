@@ -65,8 +65,8 @@ describe('a node that hears from a stranger', () => {
       checker.stepped('n1', down);
     });
     expect(found).toEqual([
-      expect.stringContaining('closes its link with n2'),
-      expect.stringContaining('its core is given peerDown'),
+      expect.stringContaining('closed its link with n2'),
+      expect.stringContaining('Raft received peerDown'),
     ]);
   });
 
@@ -81,7 +81,7 @@ describe('a node that hears from a stranger', () => {
       expect.stringContaining("the cluster's id"),
       expect.stringContaining('the instance id of n2'),
       expect.stringContaining('a term'),
-      expect.stringContaining('he is sent a proof'),
+      expect.stringContaining('it sent a proof'),
     ]);
   });
 });

@@ -400,9 +400,9 @@ describe('wrong use', () => {
     [
       'a resume of a running node',
       (c) => c.resume('n1'),
-      /cannot resume n1: it is running; only who is paused/,
+      /cannot resume n1: it is running; only a paused host/,
     ],
-    ['one group', (c) => c.partition(['n1', 'n2']), /two groups of names or more/],
+    ['one group', (c) => c.partition(['n1', 'n2']), /at least two groups of names/],
     ['names for groups', (c) => c.partition('n1' as never, 'n2' as never), /two groups/],
     [
       'an unknown host',
@@ -410,9 +410,9 @@ describe('wrong use', () => {
       /no host "c7"; the nodes and clients are n1, n2, n3$/,
     ],
     ['a host in two groups', (c) => c.partition(['n1'], ['n2', 'n1']), /n1 is named twice/],
-    ['a cut of nothing', (c) => c.cut('n1', 'n1'), /way from "n1" to itself/],
+    ['a cut of nothing', (c) => c.cut('n1', 'n1'), /cut "n1" off from itself/],
     ['a cut to nowhere', (c) => c.cut('n1', 'n4'), /no host "n4"/],
-    ['a name in use', (c) => c.client({ name: 'n2' }), /a host called n2 already/],
+    ['a name in use', (c) => c.client({ name: 'n2' }), /a host named n2 already/],
     ['a name with other characters', (c) => c.client({ name: 'a>b' }), /name must be 1 to 64 letters/],
     ['an unknown option', (c) => c.client({ timeout: 5 } as never), /timeout is not an option of client/],
     ['a wrong timeout', (c) => c.client({ timeoutMs: 0 }), /timeoutMs must be 1/],

@@ -114,7 +114,10 @@ export function parseHistory(text: string): HistoryOperation[] {
     start = end + 1;
     if (line === '') continue;
     if (operations.length === historyOperationsMax) {
-      reader.fail('operation', `is one too many: at most ${historyOperationsMax}; split the file by key`);
+      reader.fail(
+        'operation',
+        `exceeds the limit of ${historyOperationsMax} operations; split the file by key`,
+      );
     }
     operations.push(reader.operation(line));
     lines.push(reader.line);
@@ -176,7 +179,7 @@ class LineReader {
     const fields = this.object(this.json(text), 'operation');
     const op = this.oneOf(fields['op'], 'op', kinds);
     const c = this.string(fields['c'], 'c');
-    if (c === '') this.fail('c', 'is empty: it names the client');
+    if (c === '') this.fail('c', 'is empty: it must name the client');
     const keys = this.keyOf(fields, op);
     const out = this.outcome(this.object(fields['out'], 'out'), op);
     const keyCount = keys.keys?.length ?? 1;
@@ -214,7 +217,7 @@ class LineReader {
     const mayBeList = op === 'txn' || (op === 'delete' && Array.isArray(value));
     if (!mayBeList) return { k: this.string(value, 'k') };
     if (!Array.isArray(value) || value.length === 0) {
-      const why = op === 'txn' ? 'a txn has a list of its keys' : 'a delete names at least one key';
+      const why = op === 'txn' ? 'a txn needs a list of its keys' : 'a delete needs at least one key';
       this.fail('k', `is ${describe(value)}: ${why}`);
     }
     const keys = value.map((key: unknown, i) => this.string(key, `k[${i}]`));
@@ -348,9 +351,7 @@ function checkOverlaps(operations: readonly HistoryOperation[], lines: readonly 
     const until = previous.ret === null ? 'never returned' : `returned at ${previous.ret}`;
     throw new KvorumError(
       'INVALID_ARGUMENT',
-      `history lines ${both[0]} and ${both[1]}: field c: operations of client ${quote(operation.c)} ` +
-        `overlap: the first ${until}, the second was called at ${operation.call}; give concurrent ` +
-        'operations clients of their own',
+      `history lines ${both[0]} and ${both[1]}: field c: operations of client ${quote(operation.c)} overlap: the first ${until}, the second was called at ${operation.call}; use a different client name for each concurrent operation`,
       { details: { line: both[1], lines: both, field: 'c' } },
     );
   }

@@ -120,7 +120,7 @@ export function describeOperation({ client, call, result }: OperationRecord): st
 }
 
 function describeResult(result: OperationResult | undefined): string {
-  if (result === undefined) return 'no answer';
+  if (result === undefined) return 'no response';
   switch (result.kind) {
     case 'written':
       return `${result.code} at revision ${result.revision}, ${result.count} deleted`;

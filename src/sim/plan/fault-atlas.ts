@@ -52,15 +52,14 @@ export function checkAtlas(nodes: number, faults: readonly Fault[]): void {
   const damaged = damagedBy(faults);
   const max = damagedMax(nodes);
   if (damaged.length > max) {
-    const message =
-      `the plan damages ${damaged.length} of ${nodes} machines, at most ${max} can be survived: ` +
-      'damage fewer, or take more machines';
+    const message = `the plan corrupts ${damaged.length} of ${nodes} machines, but the cluster survives at most ${max}; corrupt fewer or add machines`;
     throw new KvorumError('INVALID_ARGUMENT', message);
   }
   // A repair needs a response from every other member, and a wiped member never responds.
   const gone = goneBy(faults);
   if (gone.length > 0 && gone.length < damaged.length) {
-    const message = 'the plan wipes one machine and damages another: one of the two in one plan';
+    const message =
+      'the plan wipes one machine and corrupts another, which could then never be repaired; remove one of the two faults';
     throw new KvorumError('INVALID_ARGUMENT', message);
   }
 }

@@ -12,7 +12,7 @@ export type FieldChecks<T> = { readonly [Field in keyof T]-?: Check };
 
 /** Throws INVALID_ARGUMENT for the value at `path`. */
 export function refuse(path: string, problem: string): never {
-  throw new KvorumError('INVALID_ARGUMENT', `the plan is wrong: ${path} ${problem}`, { details: { path } });
+  throw new KvorumError('INVALID_ARGUMENT', `invalid plan: ${path} ${problem}`, { details: { path } });
 }
 
 /** `faults[3].untilMs` from `faults[3]` and `untilMs`. */
@@ -69,7 +69,7 @@ export function oneOf<Word extends string>(known: Readonly<Record<Word, 1>>): Ch
 }
 
 export const text: Check = (value, where) => {
-  if (typeof value !== 'string' || value === '') refuse(where, `is ${shown(value)}, not a text`);
+  if (typeof value !== 'string' || value === '') refuse(where, `is ${shown(value)}, not a non-empty string`);
 };
 
 /** Like `textUpTo`, but also accepts the empty string. */
@@ -100,7 +100,7 @@ export const time: Check = (value, where) => within(value, where, 0, 1e15);
 
 export const positive: Check = (value, where) => {
   within(value, where, 0, 1e15);
-  if (value === 0) refuse(where, 'is 0, it must be more');
+  if (value === 0) refuse(where, 'is 0, it must be positive');
 };
 
 /** 0 to 1. */

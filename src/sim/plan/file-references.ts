@@ -16,7 +16,8 @@ export function checkReferences(plan: Plan): void {
   const hosts = [...machines, ...clients].map(({ name }) => name);
   for (const [i, name] of hosts.entries()) {
     const where = i < machines.length ? `machines[${i}]` : `clients[${i - machines.length}]`;
-    if (hosts.indexOf(name) < i) refuse(`${where}.name`, `is ${JSON.stringify(name)} for the second time`);
+    if (hosts.indexOf(name) < i)
+      refuse(`${where}.name`, `is ${JSON.stringify(name)}, which is already in use`);
   }
   checkOrder(operations, 'operations');
   for (const [i, operation] of operations.entries()) {
@@ -57,17 +58,20 @@ export function checkReferences(plan: Plan): void {
 /** Checks that a transaction has executable steps, and that other operations have none. */
 function checkSteps({ kind, key, steps = [], readsFirst }: PlannedOperation, where: string): void {
   if ((kind === 'transaction') !== steps.length > 0) {
-    refuse(`${where}.steps`, `are ${steps.length}: a transaction has one or more, a ${kind} none`);
+    refuse(
+      `${where}.steps`,
+      `has ${steps.length} items for a ${kind}: a transaction needs at least one step, and other operations take none`,
+    );
   }
   if (kind === 'transaction' && !steps.some((step) => step.key === key)) {
-    refuse(`${where}.key`, `is ${JSON.stringify(key)}, which none of its steps is about`);
+    refuse(`${where}.key`, `is ${JSON.stringify(key)}, which none of its steps uses`);
   }
   for (const [i, { op, key: ofStep }] of steps.entries()) {
     const again = steps.findIndex((step) => step.key === ofStep);
     const isSet = op === 'add' || op === 'set';
     // Each member of a set is a key of its own.
-    if (again < i && !isSet) refuse(`${where}.steps[${i}].key`, 'is that of an earlier step');
-    if (isSet && readsFirst === true) refuse(`${where}.readsFirst`, 'is true, but a step is about a set');
+    if (again < i && !isSet) refuse(`${where}.steps[${i}].key`, 'repeats the key of an earlier step');
+    if (isSet && readsFirst === true) refuse(`${where}.readsFirst`, 'is true, but a step uses a set');
   }
 }
 
@@ -85,7 +89,8 @@ function checkCore({ nodes, others }: CorePlan, machines: number): void {
 function checkOrder(timed: readonly { readonly atMs: number }[], where: string): void {
   let previousMs = 0;
   for (const [i, { atMs }] of timed.entries()) {
-    if (atMs < previousMs) refuse(`${where}[${i}].atMs`, `is ${atMs}, before the ${previousMs} above it`);
+    if (atMs < previousMs)
+      refuse(`${where}[${i}].atMs`, `is ${atMs}, earlier than the previous item at ${previousMs}`);
     previousMs = atMs;
   }
 }

@@ -65,7 +65,6 @@ const limits = {
   phaseMs: 86_400_000,
 } as const;
 
-
 /** The maximum length of a plan file, in characters. */
 const planTextLengthMax = 64 * 1_048_576;
 
@@ -223,8 +222,9 @@ export function readPlan(planText: string): Plan {
   const version = 'formatVersion' in plan ? plan.formatVersion : undefined;
   if (version === undefined) throw invalid('it has no formatVersion');
   if (version !== formatVersion) {
-    const words = `its formatVersion is ${JSON.stringify(version)}, this kvorum knows ${formatVersion}`;
-    throw invalid(`${words}; run it with the kvorum that wrote it`);
+    throw invalid(
+      `its formatVersion is ${JSON.stringify(version)}, but this kvorum supports only ${formatVersion}; run it with the version that wrote it`,
+    );
   }
   objectOf(planFields)(plan, '');
   const checked = plan as Plan;

@@ -62,14 +62,14 @@ export class ConvergenceChecker {
   finish(): void {
     const { violations, clients, machines } = this.options;
     if (this.convergedAtUs === undefined) {
-      const reason = this.unrest() ?? 'requests made after the healing were not answered';
+      const reason = this.unrest() ?? 'requests made after healing did not complete';
       const id = clients.some(({ isIdle }) => !isIdle) ? 'availability' : 'convergence';
-      violations.add(id, 'cluster', `no rest within the healed phase: ${reason}`);
+      violations.add(id, 'cluster', `no convergence within the healed phase: ${reason}`);
       return;
     }
     const term = this.term();
     if (term !== this.convergedTerm) {
-      const message = `an election without need after convergence: term ${term} after ${this.convergedTerm}`;
+      const message = `an unnecessary election after convergence: term ${term} after ${this.convergedTerm}`;
       violations.add('convergence', 'cluster', message);
     }
     for (const { name, isWiped, isGone, isStoppedByDisk } of machines) {
@@ -98,14 +98,12 @@ export class ConvergenceChecker {
     const { scheduler, violations, clients, beginMs, electionTimeoutMsMax } = this.options;
     const spentMs = scheduler.nowUs / 1000 - beginMs;
     if (!this.leaderSeen && spentMs > leaderTimeouts * electionTimeoutMsMax + patienceMs) {
-      const message = `no leader ${Math.floor(spentMs)} ms after the healing: ${this.unrest() ?? ''}`;
+      const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.unrest() ?? ''}`;
       violations.add('availability', 'cluster', message);
     }
     if (this.probesAnswered === clients.length) return;
     if (spentMs <= answerTimeouts * electionTimeoutMsMax + patienceMs) return;
-    const message =
-      `${this.probesAnswered} of ${clients.length} clients could read and write ` +
-      `${Math.floor(spentMs)} ms after the healing: ${this.unrest() ?? 'everything is at rest'}`;
+    const message = `${this.probesAnswered} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.unrest() ?? 'the nodes have converged'}`;
     violations.add('availability', 'cluster', message);
   }
 
@@ -144,12 +142,12 @@ export class ConvergenceChecker {
     const leader = this.leader();
     if (leader === undefined) {
       const views = core.map(({ name, node }) => {
-        const { role = 'down', currentTerm = 0, leaderId = 'nobody' } = node?.raft ?? {};
+        const { role = 'down', currentTerm = 0, leaderId = 'no leader' } = node?.raft ?? {};
         return `${name} is ${role} in term ${currentTerm} and follows ${leaderId}`;
       });
       return views.join(', ');
     }
-    if (!this.options.mayLead(leader)) return `${leader.name} leads, which cannot last`;
+    if (!this.options.mayLead(leader)) return `${leader.name} leads, but has a permanent fault`;
     const changing = this.options.changeToCome();
     if (changing !== undefined) return changing;
     const { raft: first, stateMachine: firstState } = leader.node ?? {};
@@ -166,7 +164,8 @@ export class ConvergenceChecker {
         return `${name} has term/last/committed/applied/state ${log}, the leader ${leader.name} ${expected}`;
       }
       if (state.durableAppliedIndex !== state.appliedIndex) return `${name} has not written its state`;
-      if (state.contentHash !== firstState?.contentHash) return `${name} has other contents than the leader`;
+      if (state.contentHash !== firstState?.contentHash)
+        return `${name} has different contents from the leader`;
     }
     return undefined;
   }

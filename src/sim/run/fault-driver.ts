@@ -144,24 +144,24 @@ export class FaultDriver {
       },
       raiseFormat: ({ level }) => {
         const leader = this.leader();
-        this.world.log(`${leader?.name ?? 'nobody'} is asked for format level ${level}`);
+        this.world.log(`upgrade to format level ${level} requested from ${leader?.name ?? 'no node'}`);
         this.world.clients[0]?.raiseFormat(leader?.address ?? '', level, (error) => {
           this.world.log(
-            error === undefined ? `raised to format level ${level}` : `not raised: ${error.message}`,
+            error === undefined ? `upgraded to format level ${level}` : `upgrade failed: ${error.message}`,
           );
         });
       },
       visit: ({ node, name, says }) => {
         const { name: to, address } = this.machines[node] ?? this.leader() ?? {};
         if (to === undefined || address === undefined || to === name) return;
-        this.world.log(`a stranger calls at ${to} as ${name}: ${says}`);
+        this.world.log(`an attacker connects to ${to} as ${name}: ${says}`);
         this.theStranger().visit(name, to, address, says);
       },
       impostor: ({ node, untilMs, says }) => {
         const { name, address } = this.machines[node] ?? this.leader() ?? {};
         // During bootstrap, nodes have only addresses to trust.
         if (name === undefined || address === undefined || !this.isFormed) return;
-        this.world.log(`a stranger answers for ${name} when it is not reached: ${says}`);
+        this.world.log(`an attacker impersonates ${name} while it is unreachable: ${says}`);
         this.theStranger().answerFor(name, address, says);
         this.until(untilMs, () => this.stranger?.stopAnswering(name));
       },
@@ -169,7 +169,7 @@ export class FaultDriver {
         const client = this.world.plan.clients[position];
         // An anonymous client's session has no owner to protect.
         if (client?.user === undefined) return;
-        this.world.log(`somebody else uses the session of ${client.name}`);
+        this.world.log(`another user hijacks the session of ${client.name}`);
         this.theThief().rob(client.name, () => this.leader()?.address ?? '');
       },
       rollback: (fault) => {
@@ -328,14 +328,14 @@ export class FaultDriver {
       if (state === undefined) machine.heal();
       else this.leaveWrong(machine, state);
     }
-    this.world.log(others.length === 0 ? 'everything works from now on' : 'the core works from now on');
+    this.world.log(others.length === 0 ? 'all nodes are healed' : 'the core nodes are healed');
   }
 
   /** Applies the permanent fault of a node outside the core. */
   private leaveWrong(machine: Machine, state: Aftermath): void {
     const { name } = machine;
     this.leftWrong.set(machine, state);
-    this.world.log(`${name} is ${state} for ever`);
+    this.world.log(`${name} stays ${state} permanently`);
     const nodes = this.machines.map((other) => other.name).filter((other) => other !== name);
     if (state === 'dead') machine.bury();
     // Restore its CPU: a leader that is alive but too slow for its clients is never deposed.

@@ -56,7 +56,7 @@ export class Leaseholders {
       violations.add(
         'leaseLiveness',
         'cluster',
-        `${this.leasesLeft} leases that nobody keeps have not ended`,
+        `${this.leasesLeft} leases have not expired although they are no longer renewed`,
       );
     }
     const holdings = this.leaseholders.flatMap((leaseholder) => leaseholder.holdings);

@@ -33,141 +33,183 @@ const markGroups = {
     'vote refused by log': { floor: common, words: 'a candidate lacked entries that the voter had' },
     'pre-vote refused, leader alive': {
       floor: frequent,
-      words: 'who still heard the leader wanted no election',
+      words: 'a node that still heard the leader rejected a pre-vote',
     },
-    'election lost': { floor: common, words: 'a candidate followed again: others refused it' },
-    'leader steps down by itself': { floor: frequent, words: 'it heard from no majority any more' },
-    'leadership handed over': { floor: common, words: 'a leader that stops, or has no room, chose the next' },
+    'election lost': { floor: common, words: 'a candidate was rejected and became a follower' },
+    'leader steps down by itself': { floor: frequent, words: 'the leader lost contact with a majority' },
+    'leadership handed over': { floor: common, words: 'a stopping or full leader transferred leadership' },
   },
   replication: {
     committed: { words: 'entries that a majority had on disk' },
     truncations: { floor: frequent, words: "a follower's log lost entries that the new leader never had" },
     'append refused by log': {
       floor: frequent,
-      words: "a follower's log ended before, or differed from, where the leader went on",
+      words: "a follower's log was too short or conflicted with the leader's",
     },
     'entries of earlier terms committed by a later one': {
       floor: frequent,
-      words: 'what a leader left behind counted only with an entry of the next one',
+      words: "a previous leader's entries committed with an entry of the new term",
     },
     'read waits for a commit in its own term': {
       floor: frequent,
       words: 'a new leader did not know yet what is committed',
     },
     // A seventh of the runs enable leader leases.
-    'read by a lease': { floor: common, words: 'a leader answered at once, without asking the others' },
+    'read by a lease': { floor: common, words: 'a leader served a read without a heartbeat round' },
     'entries read back from the log': {
       floor: frequent,
-      words: 'a follower was so far behind that memory no longer had what it needed',
+      words: 'a follower needed entries that were no longer in memory',
     },
   },
   disks: {
     'torn tails': { floor: common, words: 'a crash had left half a write at the end of the log' },
     'damage: bitFlip': { words: 'a synced bit of the log was flipped' },
-    'damage: misdirected': { words: 'a part of the log had been written over another one' },
-    'damage: storeOpen': { words: 'the store said that it is damaged when it was opened' },
+    'damage: misdirected': { words: 'a log sector was written to the wrong location' },
+    'damage: storeOpen': { words: 'the store reported corruption when opened' },
     'damage: storeValue': { words: 'a bit of a record in the store was flipped' },
-    'damage: otherState': { words: 'the state in a store became another one' },
+    'damage: otherState': { words: "a store's state hash was altered" },
     'damage: wipe': { words: 'a disk was empty after a restart' },
-    'rolled back': { words: 'a disk was set back to an older copy of itself' },
-    'corruption detected': { floor: common, words: 'a node found its log or store damaged at its start' },
-    'member rebuilt': { floor: common, words: 'what was damaged was replaced from the other members' },
-    'member votes again': { floor: common, words: 'a rebuilt member had caught up, and counts again' },
-    'stopped by its disk': { floor: common, words: 'an operation failed, or there was no space to go on' },
-    'stopped without its identity': { floor: common, words: 'a node with an empty disk took no part' },
+    'rolled back': { words: 'a disk was rolled back to an older copy' },
+    'corruption detected': { floor: common, words: 'a node found its log or store corrupt at startup' },
+    'member rebuilt': { floor: common, words: 'corrupt data was replaced from the other members' },
+    'member votes again': { floor: common, words: 'a rebuilt member caught up and resumed voting' },
+    'stopped by its disk': { floor: common, words: 'a disk operation failed, or the disk was full' },
+    'stopped without its identity': { floor: common, words: 'a node with a wiped disk refused to take part' },
     // Needs a disk rollback with the same leader before and after.
-    'stopped by another log': { floor: rare, words: 'it had acknowledged what its log no longer has' },
+    'stopped by another log': { floor: rare, words: 'a node had lost entries that it had acknowledged' },
     // Each scenario is used for only one or two percent of the larger clusters.
-    'stopped by another history': { floor: rare, words: 'it holds what the others have lost' },
-    'stopped by another state': { floor: rare, words: 'its state was not what its entries make of it' },
+    'stopped by another history': {
+      floor: rare,
+      words: 'a node held committed entries that the others had lost',
+    },
+    'stopped by another state': { floor: rare, words: "a node's state did not match its log" },
     // Few seeds corrupt a value, and it must be read before it is overwritten.
-    'stopped by what it read': { floor: rare, words: 'a rotten record was noticed, not shown' },
+    'stopped by what it read': { floor: rare, words: 'a corrupt record was detected instead of returned' },
   },
   snapshots: {
-    'log cut': { floor: frequent, words: 'a log gave up its oldest entries, which the store holds' },
+    'log cut': { floor: frequent, words: 'old log entries were compacted' },
     'snapshot offered': {
       floor: frequent,
-      words: 'a member needed what the log of the leader no longer has',
+      words: 'a member needed entries that the leader had compacted',
     },
-    'snapshot goes on after a break': { floor: common, words: 'what had arrived was not sent again' },
-    'snapshot goes on from another sender': { floor: rare, words: 'the same, after a change of leaders' },
-    'snapshot arrived': { floor: frequent, words: 'a member had received all of one' },
-    'snapshot installed': { floor: frequent, words: 'a member went on with it in place of log and store' },
+    'snapshot goes on after a break': {
+      floor: common,
+      words: 'an interrupted transfer resumed where it had stopped',
+    },
+    'snapshot goes on from another sender': {
+      floor: rare,
+      words: 'a transfer resumed after a leader change',
+    },
+    'snapshot arrived': { floor: frequent, words: 'a member received a complete snapshot' },
+    'snapshot installed': { floor: frequent, words: "a snapshot replaced a member's log and store" },
     'snapshot over an uncommitted tail': {
       floor: frequent,
       words: 'the log that it replaced ended with entries that were not committed',
     },
     // The entries must arrive while the snapshot is in transit.
-    'snapshot not needed': { floor: rare, words: 'the entries had come by themselves meanwhile' },
+    'snapshot not needed': { floor: rare, words: 'log replication overtook the snapshot' },
   },
   processes: {
-    starts: { words: 'processes of nodes, first and later ones' },
-    kill: { words: 'a process ended between two events; what it had written stayed' },
-    power: { words: 'a machine lost power between two events, and with it what was not synced' },
+    starts: { words: 'node starts, including restarts' },
+    kill: { words: 'a process was killed between two events; its writes survived' },
+    power: { words: 'a machine lost power between two events, risking unsynced data' },
     'kill midway': { words: 'a process ended just before a write, a sync or a message' },
-    'power midway': { floor: frequent, words: 'power went just before a write, a sync or a message' },
-    'crash during start': { floor: frequent, words: 'a node had not read its disk to the end' },
-    'crash during install': { floor: rare, words: 'a snapshot was taking the place of log and store' },
-    'crash during recovery': { floor: common, words: 'a damaged node was being rebuilt' },
+    'power midway': { floor: frequent, words: 'power failed just before a write, a sync or a message' },
+    'crash during start': { floor: frequent, words: 'a node had not finished recovery' },
+    'crash during install': { floor: rare, words: 'a snapshot was being installed' },
+    'crash during recovery': { floor: common, words: 'a corrupt node was being rebuilt' },
     'crash during delivery': { words: 'its snapshot had just arrived at another node' },
-    'stopped in order': { words: 'a node was asked to stop, and did' },
-    'stopped by an error': { words: 'a node ended itself and should not have: the seed fails' },
+    'stopped in order': { words: 'a node shut down gracefully' },
+    'stopped by an error': { words: 'a node exited unexpectedly, which fails the seed' },
   },
   clients: {
     operations: { words: 'calls of all clients' },
-    failedOperations: { words: 'those that ended with an error, which the last rows tell apart' },
-    'write with unknown outcome': { floor: frequent, words: 'it may have happened: its client cannot know' },
-    'transaction done': { floor: frequent, words: 'several lists, sets or counters at one moment' },
-    'transaction overtaken': { floor: common, words: 'what it had read was changed before it could write' },
+    failedOperations: { words: 'calls that failed; the last rows list them by error' },
+    'write with unknown outcome': {
+      floor: frequent,
+      words: 'the client cannot know whether the write was applied',
+    },
+    'transaction done': { floor: frequent, words: 'a transaction on lists, sets or counters completed' },
+    'transaction overtaken': { floor: common, words: 'a key that it had read changed before it could write' },
     // Sessions last a minute, so only five-minute runs outlive one.
-    'client silent beyond its session': { floor: rare, words: 'its next write had to be told from a repeat' },
+    'client silent beyond its session': {
+      floor: rare,
+      words: 'a client was paused until its session expired',
+    },
     // A leader with a full disk transfers leadership before most clients notice.
-    'no space': { floor: rare, words: 'a write was refused since log or disk were full' },
+    'no space': { floor: rare, words: 'a write was rejected because the log or disk was full' },
   },
   // A fifth of the runs have watches.
   watches: {
-    'watch fell behind': { floor: common, words: 'its reader was slower than what came' },
-    'watch caught up': { floor: common, words: 'history was told to it, and then it was live' },
-    'watch resynced': { floor: common, words: 'history was gone: it was told what there is instead' },
-    'watch moved': { floor: common, words: 'it went on with another node' },
-    'watch went on in another process': { floor: common, words: 'from where its reader had been' },
+    'watch fell behind': { floor: common, words: 'events arrived faster than the watcher read them' },
+    'watch caught up': { floor: common, words: 'a watcher replayed history and became synced' },
+    'watch resynced': {
+      floor: common,
+      words: 'its revision was compacted, so it received the current state',
+    },
+    'watch moved': { floor: common, words: 'a watch resumed on another node' },
+    'watch went on in another process': {
+      floor: common,
+      words: 'a watch resumed from its last read position',
+    },
     'watch told of a revision in parts': { floor: common, words: 'a transaction was larger than a message' },
-    'history told to several watches': { floor: common, words: 'it was read once for all of them' },
+    'history told to several watches': { floor: common, words: 'one history read served several watchers' },
   },
   // A fifth of the runs have a lease-based lock.
   leases: {
-    'lock taken': { floor: common, words: 'somebody had it by a lease' },
-    'lease lost': { floor: common, words: 'its holder could not keep it, and knew' },
-    'guard failed': { floor: common, words: 'a write was refused: its lock was lost meanwhile' },
-    'late write without a guard': { floor: common, words: 'the same without a guard, which went through' },
+    'lock taken': { floor: common, words: 'a client acquired a lease-based lock' },
+    'lease lost': { floor: common, words: 'a holder failed to renew its lease, and noticed' },
+    'guard failed': { floor: common, words: 'a fenced write was rejected because its lock was lost' },
+    'late write without a guard': {
+      floor: common,
+      words: 'an unfenced write succeeded after its lock was lost',
+    },
   },
   // Four percent of the larger clusters run mixed versions.
   versions: {
     'stopped by a newer format': { floor: common, words: 'old software met data that it cannot read' },
-    'format level raised': { floor: common, words: 'all members knew a newer format, and went over to it' },
-    'format level not raised': { floor: common, words: 'not all knew it: the request was refused' },
+    'format level raised': {
+      floor: common,
+      words: 'the cluster upgraded to a format that all members support',
+    },
+    'format level not raised': {
+      floor: common,
+      words: 'an upgrade was rejected because a member lacks support',
+    },
   },
   // Eight percent of the larger clusters have membership changes.
   members: {
-    'members changed': { floor: common, words: 'an entry said who the members are from then on' },
-    'node joined': { floor: common, words: 'it became a member of a cluster that was there' },
-    'join refused': { floor: common, words: 'a used token, a name or an address that another one has' },
-    'join tried again': { words: 'there was no leader, or another change was under way' },
-    'stopped as removed': { floor: common, words: 'a node learned that it is no member any more' },
-    'removed while it led': { floor: common, words: 'the leader brought it to its end, and handed over' },
-    'member change refused': { floor: common, words: 'the cluster could not have gone on with it' },
+    'members changed': { floor: common, words: 'a configuration entry changed the membership' },
+    'node joined': { floor: common, words: 'a node joined an existing cluster' },
+    'join refused': { floor: common, words: 'the token, name or address was already in use' },
+    'join tried again': { words: 'there was no leader, or another change was in progress' },
+    'stopped as removed': { floor: common, words: 'a node learned that it had been removed' },
+    'removed while it led': { floor: common, words: 'a leader committed its own removal and stepped down' },
+    'member change refused': {
+      floor: common,
+      words: 'the change would have left the cluster unable to continue',
+    },
   },
   // Four percent of the runs have an attacker.
-  strangers: {
-    'stranger refused': { floor: common, words: 'somebody without the secret said to be a member' },
-    'stranger dialed': { floor: common, words: 'somebody answered at the address of a member that was away' },
-    'term refused': { floor: common, words: 'a term too high to be true was not believed' },
+  attackers: {
+    'stranger refused': { floor: common, words: 'an attacker without the cluster secret was rejected' },
+    'stranger dialed': {
+      floor: common,
+      words: "a node reached an attacker at an unreachable member's address",
+    },
+    'term refused': { floor: common, words: 'an implausibly high term was rejected' },
     // An eighth of the runs have authenticated clients, most of them with a session hijacker.
-    'session denied to another': { floor: common, words: 'somebody used it who was not its owner' },
+    'session denied to another': {
+      floor: common,
+      words: "a user was denied the use of another user's session",
+    },
   },
-  'what stays wrong for ever': {
-    'core without a node': { floor: frequent, words: 'the others had to come to rest without it' },
-    'node heard and deaf for ever': { floor: common, words: 'it could disturb them, and hear no answer' },
+  'permanent faults': {
+    'core without a node': { floor: frequent, words: 'the majority had to converge without a faulty node' },
+    'node heard and deaf for ever': {
+      floor: common,
+      words: 'a node could send to its peers but not receive',
+    },
   },
 } as const satisfies Readonly<Record<string, Readonly<Record<string, Mark>>>>;
 
@@ -196,8 +238,8 @@ export const coverageMarks = groups
 
 const outcomeWords: Readonly<Record<Outcome, string>> = {
   none: 'it had no effect',
-  unknown: 'it may have had its effect',
-  applied: 'it had its effect',
+  unknown: 'it may have taken effect',
+  applied: 'it took effect',
 };
 
 /** Groups the counted names in display order, each with its description. Empty groups are omitted. */

@@ -96,7 +96,7 @@ export class MemberFaults {
     const heir = by === undefined ? undefined : machines[by]?.nodeId;
     const address = change === 'move' ? this.newAddress(machine) : undefined;
     const words = [change, nodeId, heir, address].filter((word) => word !== undefined).join(' ');
-    log(`the cluster is asked to ${words}`);
+    log(`the operator requests: ${words}`);
     this.undecided++;
     this.awaited++;
     if (change === 'remove') this.removals.push(nodeId);

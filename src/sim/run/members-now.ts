@@ -24,7 +24,8 @@ export function changeToCome(
   if (joining !== undefined) return `${joining.name} has not joined yet`;
   if (now === undefined) return undefined;
   const { members } = now;
-  if (members.some(({ role }) => role === 'joining' || role === 'leaving')) return 'the members are changing';
+  if (members.some(({ role }) => role === 'joining' || role === 'leaving'))
+    return 'a membership change is in progress';
   const there = machinesOf(machines, now).map(({ nodeId }) => nodeId);
   const newcomers = members.filter(({ role, nodeId }) => role === 'newcomer' && there.includes(nodeId));
   const voters = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
@@ -35,5 +36,5 @@ export function changeToCome(
   const votesSoon = voters.length % 2 === 1 ? 2 * Math.floor(additions / 2) : Math.min(1, additions);
   const isFull = voters.length + votesSoon > membersMax;
   if (additions === newcomers.length && (votesSoon === 0 || isFull)) return undefined;
-  return `${newcomers.map(({ nodeId }) => nodeId).join(', ')} will vote`;
+  return `${newcomers.map(({ nodeId }) => nodeId).join(', ')} will be promoted`;
 }

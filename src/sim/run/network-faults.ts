@@ -45,14 +45,14 @@ export class NetworkFaults {
     switch (fault.kind) {
       case 'cut':
         network.block(ways, fault.refuses ?? false);
-        this.endAt(fault.untilMs, `mended: ${textOf(ways)}`, () => network.unblock(ways));
+        this.endAt(fault.untilMs, `restored: ${textOf(ways)}`, () => network.unblock(ways));
         return;
       case 'flap':
         this.flap(ways, fault.periodMs, fault.shutMs, fault.untilMs);
         return;
       case 'clog':
         network.clog(ways);
-        this.endAt(fault.untilMs, `flows again: ${textOf(ways)}`, () => network.unclog(ways));
+        this.endAt(fault.untilMs, `unclogged: ${textOf(ways)}`, () => network.unclog(ways));
         return;
       case 'halfOpen': {
         const silenced: Connection[] = network.silence(ways);
@@ -69,7 +69,7 @@ export class NetworkFaults {
         return;
       case 'throttle':
         network.narrow(ways, fault);
-        this.endAt(fault.untilMs, `wide again: ${textOf(ways)}`, () => network.narrow(ways, undefined));
+        this.endAt(fault.untilMs, `unthrottled: ${textOf(ways)}`, () => network.narrow(ways, undefined));
         return;
       default:
         assertNever(fault);
@@ -124,7 +124,7 @@ export class NetworkFaults {
     this.options.log(`messages: ${JSON.stringify(fault)}`);
     this.conditions.add(fault);
     this.applyConditions();
-    this.endAt(fault.untilMs, 'messages as before', () => {
+    this.endAt(fault.untilMs, 'network conditions restored', () => {
       this.conditions.delete(fault);
       this.applyConditions();
     });

@@ -61,7 +61,7 @@ export function shrinkPlan(plan: Plan, options: ShrinkOptions = {}): ShrinkResul
   const check = options.check ?? ((candidate: Plan) => runSimulation(candidate).violations[0]);
   const violation = check(plan);
   if (violation === undefined) {
-    throw new KvorumError('INVALID_ARGUMENT', 'the plan cannot be shrunk: it breaks no promise');
+    throw new KvorumError('INVALID_ARGUMENT', 'the plan cannot be shrunk: it violates no invariant');
   }
   return new Shrinker(plan, violation, check, options).run();
 }

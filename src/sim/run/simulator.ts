@@ -119,7 +119,7 @@ class Simulation {
   private changeToCome(driver: FaultDriver): string | undefined {
     const { plan, world } = this;
     if (plan.spares === undefined) return undefined;
-    if (driver.isAskingForMembers) return 'a change of the members is asked for';
+    if (driver.isAskingForMembers) return 'a membership request is pending';
     return changeToCome(world.machines, world.checkers.members.newest);
   }
 

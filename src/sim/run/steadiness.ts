@@ -34,7 +34,7 @@ export class SteadinessChecker {
     const { fromMs, electionsMax } = steady;
     const elections = this.options.electionCount() - this.electionsBefore;
     if (elections > electionsMax) {
-      const message = `${elections} elections from ${fromMs} to ${untilMs} ms, ${electionsMax} have a reason`;
+      const message = `${elections} elections from ${fromMs} to ${untilMs} ms, but the faults justify at most ${electionsMax}`;
       violations.add('steadiness', 'cluster', message);
     }
     const { fromUs, lengthMs } = this.longestSilence();

@@ -41,7 +41,7 @@ export function judgeStores(
     // A node outside the core may lag, but must never diverge.
     const behind = factsOf(withRemoved(recordsOf(machine), removed));
     if (JSON.stringify(behind) === JSON.stringify(first.slice(0, behind.length))) continue;
-    violations.add('stateMachineSafety', machine.name, 'its history is no prefix of the others');
+    violations.add('stateMachineSafety', machine.name, 'its history is not a prefix of the core history');
   }
   return first;
 }

@@ -66,7 +66,7 @@ export class Trace {
     this.observer?.changed?.(this.nowUs(), now, before);
     const consequence = (text: string): void => this.line(now.nodeId, `  ${text}`);
     if (now.role !== before?.role || now.currentTerm !== before.currentTerm) {
-      consequence(`is ${now.role} in term ${now.currentTerm}, voted for ${now.votedFor ?? 'nobody'}`);
+      consequence(`is ${now.role} in term ${now.currentTerm}, voted for ${now.votedFor ?? 'none'}`);
     }
     if (now.truncatedFrom !== undefined) consequence(`removes its entries from ${now.truncatedFrom} on`);
     if (!this.keepsMessages) return;

@@ -89,7 +89,7 @@ export class Watches {
     const newest = facts.at(-1)?.revision ?? 0;
     for (const watcher of this.watchers) {
       if (watcher.hasRead(newest) || this.getsOn(watcher)) continue;
-      const words = `has not been told everything through revision ${newest} after the healing`;
+      const words = `has not received all events through revision ${newest} after healing`;
       violations.add('watchLiveness', watcher.record.name, words);
     }
     const records = this.watchers.map(({ record }) => record);

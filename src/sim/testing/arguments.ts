@@ -63,7 +63,7 @@ export function clientNameOf(options: TestClientOptions, taken: readonly string[
     throw invalid(`name must be ${nodeIdRule}, not ${shown(name)}`);
   }
   if (!taken.includes(name)) return name;
-  throw invalid(`there is a host called ${name} already; the names in use are ${taken.join(', ')}`);
+  throw invalid(`a host named ${name} already exists; the names in use are ${taken.join(', ')}`);
 }
 
 export function nodeOf(node: unknown, machines: readonly Machine[]): Machine {
@@ -72,8 +72,7 @@ export function nodeOf(node: unknown, machines: readonly Machine[]): Machine {
   const names = machines.map(({ name }) => name).join(', ');
   if (node !== undefined) throw invalid(`there is no node ${shown(node)}; the nodes are ${names}`);
   throw invalid(
-    `undefined is not a node; the nodes are ${names}. When there was no leader to name, wait for one: ` +
-      `await c.waitFor(() => c.leader)`,
+    `undefined is not a node; the nodes are ${names}. If the cluster has no leader yet, wait for one: await c.waitFor(() => c.leader)`,
   );
 }
 
@@ -85,12 +84,12 @@ function checkHost(host: unknown, hosts: readonly string[]): void {
 /** Requires at least two groups, with no host in more than one. */
 export function checkGroups(groups: readonly (readonly string[])[], hosts: readonly string[]): void {
   if (groups.length < 2 || groups.some((group) => !Array.isArray(group))) {
-    throw invalid(`partition takes two groups of names or more, for example (['n1'], ['n2', 'n3'])`);
+    throw invalid(`partition takes at least two groups of names, for example (['n1'], ['n2', 'n3'])`);
   }
   const seen = new Set<string>();
   for (const host of groups.flat()) {
     checkHost(host, hosts);
-    if (seen.has(host)) throw invalid(`${host} is named twice; a host is in one group only`);
+    if (seen.has(host)) throw invalid(`${host} is named twice; a host can be in only one group`);
     seen.add(host);
   }
 }
@@ -98,14 +97,15 @@ export function checkGroups(groups: readonly (readonly string[])[], hosts: reado
 export function checkWay(from: unknown, to: unknown, hosts: readonly string[]): void {
   checkHost(from, hosts);
   checkHost(to, hosts);
-  if (from === to) throw invalid(`the way from ${shown(from)} to itself cannot be cut`);
+  if (from === to) throw invalid(`cannot cut ${shown(from)} off from itself; name two different hosts`);
 }
 
 /** Requires an array of backup chunks. */
 export function backupOf(backup: unknown): readonly Uint8Array[] {
   if (Array.isArray(backup) && backup.every((piece) => piece instanceof Uint8Array)) return backup;
-  const advice = 'const backup = []; for await (const piece of await kv.backup()) backup.push(piece)';
-  throw invalid(`restore takes the pieces of a backup in an array, not ${shown(backup)}: ${advice}`);
+  throw invalid(
+    `restore takes an array of backup chunks, not ${shown(backup)}: const backup = []; for await (const chunk of await kv.backup()) backup.push(chunk)`,
+  );
 }
 
 /** Virtual milliseconds. */

@@ -62,8 +62,6 @@ export function brokenError(
 ): KvorumError {
   const [first] = violations;
   const others = violations.length > 1 ? ` (and ${violations.length - 1} more)` : '';
-  const message =
-    `kvorum broke ${first?.id} on ${first?.where}, seed ${seed}: ${first?.message}${others}. This is a bug ` +
-    `in kvorum; please report it with the test and this trace:\n${trace.slice(-traceLinesShown).join('\n')}`;
+  const message = `kvorum violated ${first?.id} on ${first?.where}, seed ${seed}: ${first?.message}${others}. This is a bug in kvorum; please report it with the test and this trace:\n${trace.slice(-traceLinesShown).join('\n')}`;
   return new KvorumError('INTERNAL', message, { details: { violations } });
 }

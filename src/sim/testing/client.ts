@@ -133,11 +133,11 @@ function describeRequest(request: EngineRequest): string {
     case 'revisionAt':
       return `revision at ${new Date(request.wallTimeMs).toISOString()}`;
     case 'leases':
-      return `leases behind ${request.after}`;
+      return `leases after ${request.after}`;
     case 'leaseKeys':
       return `keys of lease ${request.leaseId}`;
     case 'raiseFormat':
-      return `raise the format level to ${request.level}`;
+      return `upgrade the format level to ${request.level}`;
     case 'members':
       return 'members';
     case 'changeMember':

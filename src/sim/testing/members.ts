@@ -37,12 +37,16 @@ export class Membership {
   async add(replaced?: Machine): Promise<Machine> {
     const { world, machines } = this;
     if (replaced === undefined && machines.length >= membersMax) {
-      const fact = `the cluster has ${machines.length} nodes, the most is ${membersMax}`;
-      throw new KvorumError('INVALID_ARGUMENT', `${fact}: remove one first, or replace it`);
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        `the cluster has ${machines.length} nodes, and the limit is ${membersMax}: remove one first, or replace it`,
+      );
     }
     if (world.machines.length >= machinesMax) {
-      const fact = `a test cluster has at most ${machinesMax} nodes in its life`;
-      throw new KvorumError('INVALID_ARGUMENT', `${fact}: begin another one`);
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        `a test cluster can create at most ${machinesMax} nodes in total: start a new cluster`,
+      );
     }
     const token = this.theOperator().makeToken();
     const machine = world.addMachine(calmMachine(world.machines.length));

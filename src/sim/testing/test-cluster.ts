@@ -226,7 +226,8 @@ export class TestCluster implements AsyncDisposable {
   /** Resumes a paused node or client, which then handles its pending messages and timers. */
   resume(host: string | undefined): void {
     const { name, state, resume } = this.#pausable(host, 'resume');
-    if (state !== 'paused') throw check.wrongState(name, state, 'resume', 'only who is paused is resumed');
+    if (state !== 'paused')
+      throw check.wrongState(name, state, 'resume', 'only a paused host can be resumed');
     this.#tell(`resume ${name}`);
     resume();
   }
@@ -406,8 +407,10 @@ export class TestCluster implements AsyncDisposable {
       const { state, role } = this.status(node);
       return `${node} ${state === 'running' ? (role ?? 'forming') : state}`;
     });
-    const message = `the condition did not hold within ${patienceMs} ms of virtual time`;
-    return new KvorumError('TIMEOUT', `${message}; ${states.join(', ')}`);
+    return new KvorumError(
+      'TIMEOUT',
+      `the condition did not hold within ${patienceMs} ms of virtual time; ${states.join(', ')}`,
+    );
   }
 
   #use(): void {

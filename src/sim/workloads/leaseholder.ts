@@ -153,7 +153,7 @@ export class Leaseholder {
     if (holding !== undefined) {
       holding.aliveUntilUs = Math.min(holding.aliveUntilUs, this.context.scheduler.nowUs);
     }
-    lease.close(new KvorumError('ABORTED', 'he lets go'));
+    lease.close(new KvorumError('ABORTED', 'the holder released the lease'));
     if (!isRevoked) return;
     this.write({ operation: { kind: 'revokeLease', leaseId: lease.id } }, () => undefined);
   }

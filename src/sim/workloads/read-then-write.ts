@@ -106,7 +106,7 @@ export class ReadThenWrite {
 
   private fail(answer: EngineResult | KvorumError): void {
     const isError = KvorumError.is(answer);
-    const code = isError ? answer.code : `answer ${answer.kind} to a transaction`;
+    const code = isError ? answer.code : `unexpected response ${answer.kind} to a transaction`;
     this.end({ kind: 'failed', code, outcome: isError ? answer.outcome : 'unknown' });
   }
 }

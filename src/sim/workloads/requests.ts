@@ -122,7 +122,11 @@ export function resultOf(call: OperationCall, answer: EngineResult | KvorumError
     case 'members':
     case 'memberChanged':
     case 'joined':
-      return { kind: 'failed', code: `answer ${answer.kind} to ${call.kind}`, outcome: 'unknown' };
+      return {
+        kind: 'failed',
+        code: `unexpected response ${answer.kind} to ${call.kind}`,
+        outcome: 'unknown',
+      };
     default:
       return assertNever(answer);
   }

@@ -79,7 +79,11 @@ export function resultOfSteps(steps: readonly HistoryStep[], answer: EngineResul
     return { kind: 'transacted', code, revision, steps: code === 'OK' ? steps : [] };
   }
   if (answer.kind !== 'transacted') {
-    return { kind: 'failed', code: `answer ${answer.kind} to a transaction`, outcome: 'unknown' };
+    return {
+      kind: 'failed',
+      code: `unexpected response ${answer.kind} to a transaction`,
+      outcome: 'unknown',
+    };
   }
   const { revision, path, results } = answer;
   if (path !== '\x01') return { kind: 'transacted', code: 'CONFLICT', revision, steps: [] };

@@ -30,9 +30,7 @@ export class BoundsChecker implements RaftChecker {
     const bytesMax = inFlightBytesMax + Math.max(appendBytesMax, entryBytesMax);
     for (const { peer, inFlightMessages, inFlightBytes } of now.raft.progress()) {
       if (inFlightMessages <= inFlightMessagesMax && inFlightBytes <= bytesMax) continue;
-      const message =
-        `${inFlightMessages} messages with ${inFlightBytes} bytes in flight to ${peer}; ` +
-        `the limits are ${inFlightMessagesMax} and ${inFlightBytesMax}`;
+      const message = `${inFlightMessages} messages with ${inFlightBytes} bytes in flight to ${peer}; the limits are ${inFlightMessagesMax} and ${inFlightBytesMax}`;
       this.violations.add('bounds', now.nodeId, message);
     }
   }

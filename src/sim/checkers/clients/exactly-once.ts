@@ -37,7 +37,7 @@ export function checkWrittenOnce(
   const isWithout = result?.kind === 'failed' && result.outcome === 'none';
   const isConflict = result?.kind === 'written' && result.code === 'CONFLICT';
   if ((isWithout || isConflict) && written.length > 0) {
-    violations.add('falseFailure', client, `${describeOperation(operation)}; yet it is in history`);
+    violations.add('falseFailure', client, `${describeOperation(operation)}; but the write is in history`);
   }
 }
 
@@ -56,7 +56,7 @@ export class OneRevisionEach {
     const other = this.claimed.get(result.revision);
     if (other !== undefined) {
       const both = `${describeOperation(operation)} and ${describeOperation(other)}`;
-      this.violations.add('revisionSequence', client, `two writes with one revision: ${both}`);
+      this.violations.add('revisionSequence', client, `two writes share a revision: ${both}`);
     }
     this.claimed.set(result.revision, operation);
   }
@@ -88,7 +88,7 @@ function checkOneRevisionEach(ofKeys: readonly KeyEvidence[], findings: Findings
     if (other === undefined || named.isOwn) owners.set(named.revision, named);
     if (other === undefined || other.source === operation) continue;
     if ((named.isOwn && other.isOwn) || operation.k !== other.source.k) {
-      findings.add('revisionSequence', 'it has one revision with another write', operation, other.source);
+      findings.add('revisionSequence', 'it shares its revision with another write', operation, other.source);
     }
   }
 }
@@ -107,12 +107,12 @@ function checkValuesOnce({ operations }: KeyEvidence, findings: Findings): void 
     const writer = writers.get(named.value);
     if (writer === undefined || writer === 'many') continue;
     if (writer.out.st === 'fail') {
-      findings.add('falseFailure', 'yet its value was found', writer, operation);
+      findings.add('falseFailure', 'it failed, but its value was read', writer, operation);
     }
     const other = placeOf.get(named.value);
     if (other === undefined) placeOf.set(named.value, named);
     else if (other.revision !== named.revision) {
-      const reason = `its value is there at revisions ${other.revision} and ${named.revision}`;
+      const reason = `its value appears at revisions ${other.revision} and ${named.revision}`;
       const evidence = [other.source, operation].filter((source) => source !== writer);
       findings.add('appliedTwice', reason, writer, ...evidence);
     }

@@ -82,7 +82,7 @@ function checkJoined(
     .filter((one) => one === joining || proof.has(one))
     .sort(compareTimes);
   const explanation =
-    'each key has an order for itself, but there is no moment at which all can have gone at once';
+    'each key is linearizable alone, but the delete cannot have removed all of them at one instant';
   return { result: 'violation', key, smallest, explanation };
 }
 
@@ -93,7 +93,7 @@ function checkKey(
   limits: SearchLimits,
 ): LinearizabilityResult {
   if (operations.some(({ op }) => op === 'txn')) {
-    const reason = 'a transaction touches it, and transactions cannot be judged key by key yet';
+    const reason = 'a transaction touches it, and transactions cannot be checked key by key';
     return { result: 'undecided', key, reason };
   }
   const contradiction = operations.find(isContradiction);

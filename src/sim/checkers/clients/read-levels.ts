@@ -21,13 +21,13 @@ export function checkReadLevels(
     const own = answered.filter((operation) => operation.client === client);
     const placed = own.map((operation) => placedOf(operation, mayBeOld(operation) ? 0 : undefined));
     checkRealTimeOrder(placed, (behind, before) => {
-      const both = `${describeOperation(behind)} after it was told ${describeOperation(before)}`;
+      const both = `${describeOperation(behind)} is older than the same client's earlier ${describeOperation(before)}`;
       violations.add('ownWrites', client, both);
     });
   }
   const placed = answered.map((operation) => placedOf(operation, ageMsOf(operation, clockStoodMs)));
   checkRealTimeOrder(placed, (behind, before) => {
-    const both = `${describeOperation(behind)}; longer ago ${describeOperation(before)} returned`;
+    const both = `${describeOperation(behind)} exceeds its staleness bound: it misses ${describeOperation(before)}`;
     violations.add('staleness', behind.client, both);
   });
 }

@@ -44,9 +44,7 @@ export function checkRevisionSequence(timeline: Timeline, violations: Violations
     const version = (before?.version ?? 0) + 1;
     const createRevision = before?.createRevision ?? fact.revision;
     if (fact.version !== version || fact.createRevision !== createRevision) {
-      const message =
-        `${fact.key} at revision ${fact.revision} is version ${fact.version}, created at ` +
-        `${fact.createRevision}; by its history version ${version}, created at ${createRevision}`;
+      const message = `${fact.key} at revision ${fact.revision} is version ${fact.version}, created at ${fact.createRevision}; its history implies version ${version}, created at ${createRevision}`;
       violations.add('revisionSequence', 'history', message);
     }
   }
@@ -167,7 +165,7 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
   const space = new RevisionSpace(operations);
   for (const ofKey of evidence) {
     for (const [one, other] of ofKey.contradictions) {
-      const reason = `another answer tells otherwise of revision ${one.revision}`;
+      const reason = `another response disagrees about revision ${one.revision}`;
       findings.add('readValue', reason, one.source, other.source);
     }
     for (const operation of ofKey.operations) {
@@ -187,12 +185,15 @@ function checkNumbers(operation: HistoryOperation, findings: Findings): void {
   const { rev, mod, ver } = operation.out;
   const isWrite = isOwnRevision(operation);
   if (isWrite && rev === 0) {
-    findings.add('revisionSequence', 'a write has a revision of its own, from 1', operation);
+    findings.add('revisionSequence', 'a write must have a revision of at least 1', operation);
   }
   const there = isWrite ? writtenBy(operation) : foundBy(operation);
   if (there === undefined) return;
   const isWrong = there === null ? (ver ?? 0) > 0 : ver === 0 || mod === 0;
-  const reason = there === null ? 'what is absent has no version' : 'what is there has a version from 1';
+  const reason =
+    there === null
+      ? 'an absent key must have version 0'
+      : 'an existing key must have a version and modRevision of at least 1';
   if (isWrong) findings.add('revisionSequence', reason, operation);
 }
 
@@ -208,14 +209,14 @@ function checkFound(operation: HistoryOperation, evidence: KeyEvidence, findings
   const id = isSwap ? 'conditionJudged' : 'readValue';
   const named = isSwap ? undefined : namedBy(operation);
   if (named !== undefined && named.revision > at) {
-    findings.add(id, `what it found is of a later revision than ${at}`, operation);
+    findings.add(id, `the value it read is newer than revision ${at}`, operation);
   } else if (newest === undefined) {
     if (found === null || named !== undefined || isWrittenByUnplaced(found, operation, evidence)) return;
-    findings.add(id, `nobody had written that by revision ${at}`, operation);
+    findings.add(id, `no write had produced that value by revision ${at}`, operation);
   } else {
     const isSame = named === undefined ? newest.value === found : newest.revision <= named.revision;
     if (isSame || (named === undefined && isWrittenByUnplaced(found, operation, evidence))) return;
-    findings.add(id, `at revision ${at} there was what this one tells of:`, operation, newest.source);
+    findings.add(id, `at revision ${at} the key had the value reported by:`, operation, newest.source);
   }
 }
 
@@ -236,7 +237,7 @@ function checkAbsentInTime(
   if (before === 0 || isWrittenByUnplaced(null, operation, evidence)) return;
   const within = evidence.versions.slice(before - 1, countVersions(evidence, to));
   if (within.some(({ value }) => value === null)) return;
-  const reason = `the key was there at all revisions from ${from} to ${to}, where the store was`;
+  const reason = `the key existed at every revision that the store can have had during the call (${from} to ${to})`;
   findings.add('realTimeOrder', reason, operation);
 }
 
@@ -245,7 +246,7 @@ function checkOwnersOfVersions(evidence: KeyEvidence, findings: Findings): void 
   for (const { value, isOwn, source, revision } of evidence.versions) {
     if (isOwn || isWrittenByUnplaced(value, source, evidence)) continue;
     const written = evidence.versions.find((other) => other.isOwn && other.value === value);
-    const reason = `nobody wrote that at revision ${revision}`;
+    const reason = `no write produced that value at revision ${revision}`;
     // exactly-once.ts reports the same value at another revision.
     if (written === undefined) findings.add('readValue', reason, source);
   }
@@ -271,7 +272,7 @@ function checkKeyInTime({ operations }: KeyEvidence, findings: Findings): void {
   checkRealTimeOrder(placed, (behind, returnedBefore) => {
     findings.add(
       'realTimeOrder',
-      'a later version had been told of before it was called:',
+      'a newer version had been returned before it was called:',
       behind,
       returnedBefore,
     );
@@ -287,6 +288,11 @@ function checkStoreInTime(evidence: readonly KeyEvidence[], findings: Findings):
     placed.push({ operation, called, returned, revision: out.rev, isWrite: isOwnRevision(operation) });
   }
   checkRealTimeOrder(placed, (behind, returnedBefore) => {
-    findings.add('realTimeOrder', 'the store was further before it was called:', behind, returnedBefore);
+    findings.add(
+      'realTimeOrder',
+      'the store had already reached a later revision before it was called:',
+      behind,
+      returnedBefore,
+    );
   });
 }

@@ -18,7 +18,7 @@ export function checkThief(client: string, answer: ServerFrame, violations: Viol
   const code = answer.kind === 'error' ? answer.code : answer.kind;
   if (code === 'DENIED') return true;
   if (!harmless.includes(code)) {
-    violations.add('stranger', client, `somebody else used its session, and was answered: ${code}`);
+    violations.add('stranger', client, `another user used its session and got ${code} instead of DENIED`);
   }
   return false;
 }

@@ -52,7 +52,7 @@ function report(
   const writes = `${count} known since version ${before}`;
   const reason = isLost
     ? `version ${version}, but ${writes}, and no deletion explains it`
-    : `version ${version}, but only ${writes}, and no others can have come between`;
+    : `version ${version}, but only ${writes}, and no other write can explain the difference`;
   const others = [...(last === undefined ? [] : [last]), ...puts].map((one) => one.source);
   const evidence = new Set(others.filter((one) => one !== numberedBy));
   findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, numberedBy, ...evidence);

@@ -109,8 +109,7 @@ export class CommittedChecker implements RaftChecker {
     const tookOver = before?.role !== 'leader' || before.currentTerm !== now.currentTerm;
     if (now.role === 'leader' && tookOver) this.checkCompleteness(now);
     if (now.truncatedFrom !== undefined && before !== undefined && now.truncatedFrom <= before.commitIndex) {
-      const removed = `entries from ${now.truncatedFrom} on were removed`;
-      const message = `${removed}, committed through ${before.commitIndex}`;
+      const message = `entries from ${now.truncatedFrom} on were removed, but the log was committed through ${before.commitIndex}`;
       this.violations.add('stateMachineSafety', now.nodeId, message);
     }
     this.checkApplied(now, before);
@@ -125,9 +124,7 @@ export class CommittedChecker implements RaftChecker {
     if (owed === undefined) return;
     this.owed.delete(nodeId);
     if (durableIndex >= owed) return;
-    const message =
-      `votes again with entries up to ${durableIndex}, but entries up to ${owed} were committed ` +
-      'when it began anew';
+    const message = `votes again with entries up to ${durableIndex}, but entries up to ${owed} were committed when it was rebuilt`;
     this.violations.add('durableAcknowledgement', nodeId, message);
   }
 
@@ -147,8 +144,11 @@ export class CommittedChecker implements RaftChecker {
       if (isMajority(configuration, isHeld)) continue;
       const { voters, outgoingVoters = [] } = configuration;
       const holders = [...new Set([...voters, ...outgoingVoters])].filter(isHeld);
-      const disks = `on the disks of ${holders.join(', ')} only`;
-      this.violations.add('durableCommit', now.nodeId, `entry ${index} was committed, but is ${disks}`);
+      this.violations.add(
+        'durableCommit',
+        now.nodeId,
+        `entry ${index} was committed, but is on the disks of ${holders.join(', ')} only`,
+      );
     }
   }
 

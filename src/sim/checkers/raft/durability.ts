@@ -95,7 +95,7 @@ function lossOf(
   }
   if (final.value === writtenBy(write)) return undefined;
   const isExplained = finalWrites.some((other) => canFollow(other, write));
-  return isExplained ? undefined : `in the end ${found}, and nothing that came after it can have done that`;
+  return isExplained ? undefined : `in the end ${found}, and no later write explains that`;
 }
 
 /** Whether `other` can have taken effect after `write`. */

@@ -48,7 +48,7 @@ export class DurableLogChecker {
     if (persist !== undefined) disk.underWay.push({ sequence: persist.sequence, truncateSuffix, entries });
     if (input.kind !== 'persisted') return;
     while ((disk.underWay[0]?.sequence ?? Infinity) <= input.sequence) {
-      complete(disk, defined(disk.underWay.shift(), 'unit under way'));
+      complete(disk, defined(disk.underWay.shift(), 'WAL write in flight'));
     }
     const { durableIndex } = disk.raft;
     if (durableIndex <= disk.baseIndex) return;
@@ -56,9 +56,7 @@ export class DurableLogChecker {
     // By Log Matching equal terms at an index mean equal logs up to it.
     if (onDisk === disk.raft.termAt(durableIndex)) return;
     const found = onDisk === undefined ? 'no such entry' : `one of term ${onDisk}`;
-    const message =
-      `takes entry ${durableIndex} of term ${disk.raft.termAt(durableIndex)} for durable, ` +
-      `its disk was given ${found}`;
+    const message = `considers entry ${durableIndex} of term ${disk.raft.termAt(durableIndex)} durable, but its disk has ${found}`;
     this.violations.add('durableLog', nodeId, message);
   }
 }

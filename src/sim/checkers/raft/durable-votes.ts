@@ -57,7 +57,7 @@ export class DurableVoteChecker {
     const isThis = ({ term, votedFor }: Vote): boolean => term === message.term && votedFor === candidate;
     // A durable vote is written again with each later commit index.
     if (votes === undefined || isThis(votes.saved) || !votes.unsaved.some(isThis)) return;
-    const text = `the vote for ${candidate} in term ${message.term} left before it was durable`;
+    const text = `the vote for ${candidate} in term ${message.term} was sent before it was durable`;
     this.violations.add('durableVote', message.from, text);
   }
 }

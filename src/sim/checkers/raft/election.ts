@@ -24,16 +24,18 @@ export class ElectionChecker implements RaftChecker {
 
   observe(now: Observation): void {
     if (now.currentTerm > termsMax) {
-      this.violations.add('termJump', now.nodeId, `is in term ${now.currentTerm}, which no election made`);
+      this.violations.add(
+        'termJump',
+        now.nodeId,
+        `is in term ${now.currentTerm}, which is too high to result from elections`,
+      );
     }
     if (now.role !== 'leader') return;
     const known = this.leaders.get(now.currentTerm);
     if (known === undefined) {
       this.leaders.set(now.currentTerm, { nodeId: now.nodeId, incarnation: now.incarnation });
     } else if (known.nodeId !== now.nodeId || known.incarnation !== now.incarnation) {
-      const message =
-        `${now.nodeId} (start ${now.incarnation}) leads term ${now.currentTerm}, ` +
-        `which ${known.nodeId} (start ${known.incarnation}) led`;
+      const message = `${now.nodeId} (start ${now.incarnation}) leads term ${now.currentTerm}, which ${known.nodeId} (start ${known.incarnation}) already led`;
       this.violations.add('electionSafety', now.nodeId, message);
     }
   }

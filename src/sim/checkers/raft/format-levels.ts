@@ -49,8 +49,11 @@ export class FormatLevelChecker implements RaftChecker {
       const level = entry.payload[0] ?? 0;
       this.meets(now, level);
       if (level <= known.formatLevelMax) continue;
-      const what = `appended entry ${index} of format level ${level}`;
-      this.violations.add('formatLevel', nodeId, `${what}; its software knows ${known.formatLevelMax}`);
+      this.violations.add(
+        'formatLevel',
+        nodeId,
+        `appended entry ${index} of format level ${level}; its software supports up to ${known.formatLevelMax}`,
+      );
     }
   }
 
@@ -60,13 +63,13 @@ export class FormatLevelChecker implements RaftChecker {
     const level = stateMachine.formatLevel;
     this.meets(now, level);
     if (level > known.formatLevelMax) {
-      const message = `has a state of format level ${level}; its software knows ${known.formatLevelMax}`;
+      const message = `has a state of format level ${level}; its software supports up to ${known.formatLevelMax}`;
       this.violations.add('formatLevel', nodeId, message);
     }
     // A crash may lose applied state that was not yet stored, so compare only once the node has caught up.
     const isStored = previous !== undefined && stateMachine.appliedIndex >= previous.appliedIndex;
     if (isStored && level < previous.formatLevel) {
-      const message = `is of format level ${level} after it was of ${previous.formatLevel}`;
+      const message = `its format level fell from ${previous.formatLevel} to ${level}`;
       this.violations.add('formatLevel', nodeId, message);
     }
   }
@@ -78,8 +81,11 @@ export class FormatLevelChecker implements RaftChecker {
     for (const member of raft.configuration.voters) {
       const newest = this.software.get(member)?.newestLevelMax ?? 0;
       if (newest >= level) continue;
-      const fact = `is of format level ${level}, but ${member} never ran software that knows it`;
-      this.violations.add('formatLevel', nodeId, `${fact}: the newest one knows ${newest}`);
+      this.violations.add(
+        'formatLevel',
+        nodeId,
+        `is at format level ${level}, but ${member} never ran software that supports it (at most ${newest})`,
+      );
     }
   }
 }

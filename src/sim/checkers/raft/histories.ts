@@ -20,8 +20,11 @@ export function checkOneHistory(members: readonly HistoryHolder[], violations: V
       const [here, there] = [raft.termAt(index), other.raft.termAt(index)];
       // Compacted entries cannot be compared.
       if (here === undefined || there === undefined || here === there) continue;
-      const message = `holds entry ${index} of term ${here} as committed, ${other.name} of term ${there}`;
-      violations.add('twoHistories', name, `${message}, and both go on`);
+      violations.add(
+        'twoHistories',
+        name,
+        `has committed entry ${index} with term ${here}, but ${other.name} with term ${there}, and both keep running`,
+      );
     }
   }
 }

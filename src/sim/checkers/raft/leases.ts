@@ -34,8 +34,11 @@ export class LeaseChecker {
       return other.raft?.role === 'leader' && other.raft.currentTerm > term;
     });
     if (later === undefined) return true;
-    const fact = `answered by the lease of term ${term} while ${later.name} led`;
-    this.violations.add('leaseRead', name, `${fact} term ${later.raft?.currentTerm}`);
+    this.violations.add(
+      'leaseRead',
+      name,
+      `served a lease read in term ${term} while ${later.name} led term ${later.raft?.currentTerm}`,
+    );
     return true;
   }
 }

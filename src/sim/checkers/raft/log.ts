@@ -39,8 +39,7 @@ export class LogChecker implements RaftChecker {
       this.truncationCount++;
       const ledThroughout = before.role === 'leader' && now.role === 'leader';
       if (ledThroughout && before.currentTerm === now.currentTerm) {
-        const removed = `removed its entries from ${now.truncatedFrom} on`;
-        const message = `the leader of term ${now.currentTerm} ${removed}`;
+        const message = `the leader of term ${now.currentTerm} removed its entries from ${now.truncatedFrom} on`;
         this.violations.add('leaderAppendOnly', now.nodeId, message);
       }
     }

@@ -57,7 +57,10 @@ export class MembersChecker implements RaftChecker {
       this.checkNewcomers(now.nodeId, index, decodeMembers(entry.payload));
       // Otherwise two leaders could commit disjoint configurations (raft-dev, July 2015).
       if (now.log.termAt(now.commitIndex) !== now.currentTerm)
-        this.add(now.nodeId, `changes the members by entry ${index} before it has committed one of its term`);
+        this.add(
+          now.nodeId,
+          `changes the membership in entry ${index} before committing an entry of its own term`,
+        );
     }
     this.checkInEffect(now);
     for (let index = this.committedThrough + 1; index <= now.commitIndex; index++) this.commit(now, index);
@@ -69,8 +72,10 @@ export class MembersChecker implements RaftChecker {
       const joined = this.joined.get(nodeId);
       if (joined === undefined) this.joined.set(nodeId, index);
       else if (role === 'joining' && !this.asked.has(nodeId) && (this.durable.get(nodeId) ?? 0) < joined) {
-        const has = `has entries up to ${this.durable.get(nodeId) ?? 0}, and joined with entry ${joined}`;
-        this.add(leader, `lets ${nodeId} vote, which ${has}`);
+        this.add(
+          leader,
+          `promotes ${nodeId}, which has entries only up to ${this.durable.get(nodeId) ?? 0} but joined at entry ${joined}`,
+        );
       }
     }
   }
@@ -80,11 +85,14 @@ export class MembersChecker implements RaftChecker {
     const { configurationIndex } = raft;
     for (let index = Math.max(configurationIndex + 1, appendedFrom, 2); index <= lastIndex; index++) {
       if (raft.entry(index)?.kind !== 'configuration') continue;
-      this.add(nodeId, `goes by the members of entry ${configurationIndex}, and entry ${index} has others`);
+      this.add(
+        nodeId,
+        `uses the configuration of entry ${configurationIndex}, but entry ${index} has a newer one`,
+      );
     }
     if (configurationIndex <= Math.max(1, baseIndex)) return;
     if (this.appended.has(nameOf(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
-    this.add(nodeId, `goes by the members of entry ${configurationIndex}, which its log does not have`);
+    this.add(nodeId, `uses the configuration of entry ${configurationIndex}, which its log does not have`);
   }
 
   /** Called when the first node shows the entry as committed. */
@@ -94,7 +102,7 @@ export class MembersChecker implements RaftChecker {
     if (payload === undefined) return;
     const next = decodeMembers(payload);
     if (this.newest !== undefined && !follows(this.newest, next)) {
-      this.add(nodeId, `entry ${index} changes who votes without the agreement of those who did`);
+      this.add(nodeId, `entry ${index} changes the voters without a valid joint configuration`);
     }
     this.checkIdentities(nodeId, next);
     this.committed.push({ index, payload });
@@ -106,14 +114,14 @@ export class MembersChecker implements RaftChecker {
       const known = this.folders.get(nodeId);
       if (known === undefined) this.folders.set(nodeId, instanceId);
       else if (known !== instanceId) {
-        this.violations.add('identity', where, `the id ${nodeId} is that of a second node`);
+        this.violations.add('identity', where, `the id ${nodeId} is used by a second node`);
       }
     }
     for (const { tokenId, nodeId } of usedTokens) {
       const known = this.tokens.get(tokenId);
       if (known === undefined) this.tokens.set(tokenId, nodeId);
       else if (known !== nodeId) {
-        this.violations.add('identity', where, `one token has let in ${known} and ${nodeId}`);
+        this.violations.add('identity', where, `one join token admitted both ${known} and ${nodeId}`);
       }
     }
   }
@@ -130,7 +138,10 @@ export class MembersChecker implements RaftChecker {
       (expected === undefined || Buffer.compare(expected.payload, configuration?.payload ?? noBytes) === 0);
     if (isSame || raft.appliedIndex < (expected?.index ?? 0)) return;
     const [here, there] = [configuration?.index ?? 1, expected?.index ?? 1];
-    this.add(nodeId, `as of entry ${appliedIndex} the members are those of entry ${here}, not of ${there}`);
+    this.add(
+      nodeId,
+      `as of entry ${appliedIndex} the applied configuration is from entry ${here}, expected entry ${there}`,
+    );
   }
 
   private add(where: NodeId, message: string): void {

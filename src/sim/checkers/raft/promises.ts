@@ -44,7 +44,7 @@ export class PromiseChecker implements RaftChecker {
   sent(message: Message, node: Observation, isCutShort: boolean): void {
     const promises = this.promisesOf(message.from);
     if (node.isCatchingUp && isVoteOrCandidacy(message)) {
-      const text = `sends ${message.kind} of term ${message.term}, though it may have forgotten its promises`;
+      const text = `sends ${message.kind} of term ${message.term}, but it is still catching up after a repair`;
       this.violations.add('catchingUpVote', message.from, text);
     }
     const termIsPromised = (): void => {
@@ -105,13 +105,12 @@ export class PromiseChecker implements RaftChecker {
    */
   private checkForgotten({ nodeId, currentTerm, votedFor }: Observation, promises: Promises): void {
     if (currentTerm < promises.followedTerm) {
-      const followed = `following the leader of term ${promises.followedTerm}`;
-      const message = `begins anew in term ${currentTerm} after ${followed}`;
+      const message = `was rebuilt in term ${currentTerm} after following the leader of term ${promises.followedTerm}`;
       this.violations.add('durableVote', nodeId, message);
     }
     const vote = promises.votes.get(currentTerm);
     if (vote === undefined || votedFor !== undefined) return;
-    const message = `begins anew in term ${currentTerm} and may vote, though it voted for ${vote}`;
+    const message = `was rebuilt in term ${currentTerm} with no vote, although it voted for ${vote}`;
     this.violations.add('durableVote', nodeId, message);
   }
 
@@ -135,7 +134,7 @@ export class PromiseChecker implements RaftChecker {
 
   private checkRestart(now: Observation, promises: Promises, earlier: Observation | undefined): void {
     if (now.currentTerm < promises.term) {
-      const message = `restarted in term ${now.currentTerm} after speaking in term ${promises.term}`;
+      const message = `restarted in term ${now.currentTerm} after sending messages in term ${promises.term}`;
       this.violations.add('durableVote', now.nodeId, message);
     }
     const vote = promises.votes.get(now.currentTerm);

@@ -79,7 +79,7 @@ export class QuorumContactChecker {
       this.checkSilence(raft, nodeId, known, input.now);
     }
     if (known.awakeMs > this.silenceMsMax) {
-      const message = `leads term ${known.term} and was awake for ${known.awakeMs} ms without a timeout`;
+      const message = `leads term ${known.term} and ran for ${known.awakeMs} ms without its timer firing`;
       this.violations.add('leaderUnchecked', nodeId, message);
     }
   }
@@ -88,7 +88,7 @@ export class QuorumContactChecker {
     const isHeard = (voter: NodeId): boolean => now - (heardMs.get(voter) ?? now) <= this.silenceMsMax;
     if (isMajority(raft.configuration, (voter) => voter === nodeId || isHeard(voter))) return;
     const heard = votersOf(raft).filter((voter) => voter !== nodeId && isHeard(voter)).length;
-    const message = `leads term ${term} and heard ${heard} others in the last ${this.silenceMsMax} ms`;
+    const message = `leads term ${term} but heard from only ${heard} other voters in the last ${this.silenceMsMax} ms`;
     this.violations.add('leaderWithoutQuorum', nodeId, message);
   }
 }

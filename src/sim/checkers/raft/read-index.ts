@@ -35,7 +35,7 @@ export class ReadIndexChecker {
       const committed = asked.get(requestId);
       asked.delete(requestId);
       if (committed === undefined || readIndex >= committed) continue;
-      const message = `a read may be answered at ${readIndex}, asked when entry ${committed} was committed`;
+      const message = `a read got read index ${readIndex}, but entry ${committed} was committed before it was requested`;
       this.violations.add('readIndex', nodeId, message);
     }
     for (const requestId of output.readsFailed) asked.delete(requestId);

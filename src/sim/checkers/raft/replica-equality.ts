@@ -105,7 +105,7 @@ function contradictionOf(records: readonly StoreRecord[]): string | undefined {
   for (const { key, value } of records) {
     byKey.set(key, value);
     const kind = recordKindOf(key);
-    if (kind === undefined) return `the record ${JSON.stringify(key)} is of no kind`;
+    if (kind === undefined) return `the record ${JSON.stringify(key)} has an unknown kind`;
     if (kind.inSnapshot === 'follows') heads++;
     if (kind.inSnapshot === 'table') tables.add(...hashTableRecord(key, value));
     const place = placeOf(key);
@@ -117,15 +117,14 @@ function contradictionOf(records: readonly StoreRecord[]): string | undefined {
     const mayMiss = place.revision <= compacted || (isCreation && version.previousRevision <= compacted);
     const isNext = version.previousRevision === (before?.modRevision ?? 0);
     if (!isNext && !(before === undefined && mayMiss)) {
-      return `revision ${place.revision} of a key follows ${version.previousRevision}, not the one before it`;
+      return `revision ${place.revision} of a key follows ${version.previousRevision}, which is not its previous version`;
     }
     const milestones = before?.milestones ?? unknownMilestones(version.historyLength - 1);
     const head = newestOf(version, milestones);
     newest.set(version.key, { ...head, milestones: milestonesInReach(head.milestones, compacted) });
     lastRevision = Math.max(lastRevision, place.revision);
   }
-  if (applied === undefined)
-    return records.length === 0 ? undefined : 'it does not say what it is the state of';
+  if (applied === undefined) return records.length === 0 ? undefined : 'it has records but no applied index';
   if (applied.revision !== lastRevision) {
     return `it is at revision ${applied.revision}, its history at ${lastRevision}`;
   }
@@ -140,11 +139,11 @@ function contradictionOf(records: readonly StoreRecord[]): string | undefined {
   if (heads !== newest.size) return `it has ${heads} heads for ${newest.size} keys`;
   const found = hashHex(content.high, content.low);
   const expected = hashHex(applied.contentHigh, applied.contentLow);
-  if (found !== expected) return `its content hash is ${expected}, that of its records ${found}`;
+  if (found !== expected) return `its content hash is ${expected}, but its records hash to ${found}`;
   const tablesFound = hashHex(tables.high, tables.low);
   const tablesExpected = hashHex(applied.tablesHigh, applied.tablesLow);
   if (tablesFound === tablesExpected) return undefined;
-  return `the hash of its tables is ${tablesExpected}, that of their records ${tablesFound}`;
+  return `the hash of its tables is ${tablesExpected}, but their records hash to ${tablesFound}`;
 }
 
 function isHeadOf(key: ByteString, version: Version, byKey: ReadonlyMap<ByteString, Uint8Array>): boolean {

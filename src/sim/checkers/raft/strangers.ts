@@ -46,14 +46,14 @@ export class StrangerChecker {
   closed(by: NodeId, to: string, reason: string): void {
     if (to === this.stranger) this.checkWords(by, reason);
     else if (this.listener === by && this.isMember(by))
-      this.add(by, `closes its link with ${to} by what he said: ${reason}`);
+      this.add(by, `it closed its link with ${to} as a result: ${reason}`);
   }
 
   /** Called after each Raft step. */
   stepped(nodeId: NodeId, input: Input): void {
     if (this.listener !== nodeId || !fromPeers.includes(input.kind)) return;
     const what = input.kind === 'message' ? `a ${input.message.kind}` : input.kind;
-    this.add(nodeId, `its core is given ${what} by what he said`);
+    this.add(nodeId, `Raft received ${what} as a result`);
   }
 
   /** Records the secrets in a bootstrap frame, which the attacker must never receive. */
@@ -68,19 +68,21 @@ export class StrangerChecker {
 
   told(by: NodeId, frame: PeerFrame): void {
     if (this.isCertified)
-      this.add(by, `he is sent a ${frame.kind}, though his certificate is none of a member`);
+      this.add(by, `it sent a ${frame.kind} to the attacker, which has no member certificate`);
     else if (frame.kind === 'refusal') this.checkWords(by, frame.message);
-    else if (frame.kind !== 'hello') this.add(by, `he is sent a ${frame.kind}, and has proved nothing`);
+    else if (frame.kind !== 'hello')
+      this.add(by, `it sent a ${frame.kind} to the attacker, which is unauthenticated`);
     else if (frame.instanceId !== undefined && this.isMember(by))
-      this.add(by, 'its hello has its instance id');
+      this.add(by, 'its hello revealed its instance id');
   }
 
   private checkWords(by: NodeId, words: string): void {
-    for (const [secret, what] of this.secrets) if (words.includes(secret)) this.add(by, `he is told ${what}`);
-    if (/\bterm \d/.test(words)) this.add(by, `he is told a term: ${words}`);
+    for (const [secret, what] of this.secrets)
+      if (words.includes(secret)) this.add(by, `it revealed ${what}`);
+    if (/\bterm \d/.test(words)) this.add(by, `it revealed a term: ${words}`);
   }
 
   private add(where: NodeId, what: string): void {
-    this.violations.add('stranger', where, `a stranger spoke to it, and ${what}`);
+    this.violations.add('stranger', where, `an attacker contacted the node, and ${what}`);
   }
 }

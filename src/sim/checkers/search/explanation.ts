@@ -18,7 +18,7 @@ export function explainViolation(
     explainCovered(finders, writers, operations) ??
     explainBackInTime(finders, writers) ??
     explainSeenAgain(finders, writers) ??
-    `no order of these ${evidence.length} operations gives every one of their answers`
+    `no order of these ${evidence.length} operations explains all of their responses`
   );
 }
 
@@ -29,7 +29,7 @@ function explainNeverWritten(
   for (const finder of finders) {
     if (finder.needs === absent) continue;
     if (writersOf(finder.needs, operations).some(({ call }) => call <= finder.ret)) continue;
-    return `${found(finder)}, but nobody had begun to write that before it returned`;
+    return `${found(finder)}, but no write of that value had started before it returned`;
   }
   return undefined;
 }
@@ -40,7 +40,7 @@ function explainTwoSwaps(finders: readonly Evidence[]): string | undefined {
   if (finders.length !== 2 || first === undefined || second === undefined) return undefined;
   const bothReplace = first.writes !== nothing && second.writes !== nothing && first.needs === second.needs;
   if (!bothReplace) return undefined;
-  const once = 'but the first of the two replaced it, and nobody can have brought it back between them';
+  const once = 'but the first of the two replaced it, and no write can have restored it between them';
   return `${found(first)}, and ${found(second)}, ${once}`;
 }
 
@@ -56,10 +56,7 @@ function explainCovered(
       const isBetween = cover.writes !== finder.needs && isAfter(finder, cover) && !cover.isOptional;
       if (!isBetween || !own.every((writer) => isAfter(cover, writer))) continue;
       const before = own.length === 0 ? 'no delete was called in time' : `${listOf(own)} had returned before`;
-      return (
-        `${found(finder)}, but ${wrote(cover)} had been acknowledged before it was called, and ${before} ` +
-        'that one was called: what it found was gone'
-      );
+      return `${found(finder)}, but ${wrote(cover)} had been acknowledged before it was called, and ${before} that write was called: the value it read had been overwritten`;
     }
   }
   return undefined;
@@ -74,11 +71,8 @@ function explainBackInTime(finders: readonly Evidence[], writers: readonly Evide
       const newer = writersOf(earlier.needs, writers);
       const isOlder = newer.length > 0 && newer.every((write) => own.every((old) => isAfter(write, old)));
       if (!isOlder) continue;
-      const before = own.length === 0 ? 'which was so only before' : `written by ${listOf(own)} before`;
-      return (
-        `${found(later)}, ${before} ${listOf(newer)}, but ${found(earlier)}, and returned before the ` +
-        'other was called: the value went back in time'
-      );
+      const before = own.length === 0 ? 'which was true only before' : `written by ${listOf(own)} before`;
+      return `${found(later)}, ${before} ${listOf(newer)}, but ${found(earlier)}, and returned before the other was called: the value went back in time`;
     }
   }
   return undefined;
@@ -92,10 +86,7 @@ function explainSeenAgain(finders: readonly Evidence[], writers: readonly Eviden
       if (between.needs === again.needs || !isAfter(again, between)) continue;
       const first = finders.find(({ needs, ...at }) => needs === again.needs && isAfter(between, at));
       if (first === undefined) continue;
-      return (
-        `${found(first)}, then ${found(between)}, then ${found(again)}, each called after the one before ` +
-        'had returned; but nobody can have brought back what the first and the last found'
-      );
+      return `${found(first)}, then ${found(between)}, then ${found(again)}, each called after the previous one had returned; but no write can have restored the first value`;
     }
   }
   return undefined;

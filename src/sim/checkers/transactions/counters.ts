@@ -36,12 +36,12 @@ export function checkCounters(operations: readonly HistoryOperation[], findings:
       if (before < least) {
         findings.add('acknowledgedWriteLost', `${name} after ${least} acknowledged increments`, operation);
       } else if (before > most) {
-        findings.add('appliedTwice', `${name}, and no more than ${most} others had begun`, operation);
+        findings.add('appliedTwice', `${name}, but at most ${most} other increments had started`, operation);
       }
     }
     checkOnce(key, told, findings);
     checkRealTimeOrder(told.map(placedOf), (behind, returnedBefore) => {
-      const reason = `the counter ${quote(key)} was further before it was called:`;
+      const reason = `the counter ${quote(key)} was already higher before it was called:`;
       findings.add('realTimeOrder', reason, behind, returnedBefore);
     });
   }
@@ -82,7 +82,7 @@ function checkOnce(key: string, told: readonly Told[], findings: Findings): void
   for (const { operation, before, own } of told) {
     for (let number = before + 1; number <= before + own; number++) {
       const other = makers.get(number);
-      const reason = `another one made the counter ${quote(key)} ${number} too:`;
+      const reason = `another transaction also incremented the counter ${quote(key)} to ${number}:`;
       if (other !== undefined) findings.add('acknowledgedWriteLost', reason, operation, other);
       makers.set(number, operation);
     }

@@ -71,7 +71,7 @@ function orderOf({ key, appends, reads }: ListEvidence, findings: Findings): rea
     const isBeginning = differs < 0 && read !== longest;
     if (isBeginning || !areSound(read, key, appends, findings) || differs < 0) continue;
     const [here, there] = [elements[differs], longest.elements[differs]].map(quote);
-    const reason = `in the list ${quote(key)} it read ${here} in the place of ${there}:`;
+    const reason = `in the list ${quote(key)} it read ${here} instead of ${there}:`;
     findings.add('strictSerializability', reason, operation, longest.operation);
   }
   return findings.list.length === before ? longest.elements : undefined;
@@ -89,9 +89,9 @@ function areSound(
   for (const element of elements) {
     const writer = appends.get(element);
     const what = `${quote(element)} in the list ${quote(key)}`;
-    if (writer === undefined) findings.add('readValue', `nobody appended ${what}`, operation);
+    if (writer === undefined) findings.add('readValue', `no transaction appended ${what}`, operation);
     else if (writer.out.st === 'fail') {
-      findings.add('falseFailure', `it read ${what}, of one that surely failed:`, operation, writer);
+      findings.add('falseFailure', `it read ${what}, written by a failed transaction:`, operation, writer);
     }
     if (seen.has(element)) findings.add('appliedTwice', `it read ${what} twice`, operation);
     seen.add(element);

@@ -46,7 +46,7 @@ function evidenceOf(operations: readonly HistoryOperation[], findings: Findings)
       } else if (step.v !== undefined && operation.out.st === 'ok') {
         read.set(key, step.v);
         if (new Set(step.v).size < step.v.length) {
-          findings.add('appliedTwice', `a member of the set ${quote(key)} is there twice`, operation);
+          findings.add('appliedTwice', `a member of the set ${quote(key)} appears twice`, operation);
         }
         if (!added.every((member) => step.v?.includes(member))) {
           findings.add('readValue', `the set ${quote(key)} lacks what it added`, operation);
@@ -65,9 +65,9 @@ function checkMembers({ operation, members }: SetRead, { key, adds }: SetEvidenc
   for (const member of members) {
     const writer = adds.get(member);
     const what = `${quote(member)} in the set ${quote(key)}`;
-    if (writer === undefined) findings.add('readValue', `nobody added ${what}`, operation);
+    if (writer === undefined) findings.add('readValue', `no transaction added ${what}`, operation);
     else if (writer.out.st === 'fail') {
-      findings.add('falseFailure', `it read ${what}, of one that surely failed:`, operation, writer);
+      findings.add('falseFailure', `it read ${what}, written by a failed transaction:`, operation, writer);
     }
   }
 }
@@ -80,13 +80,8 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
     const smaller = bySize[i - 1];
     const missing = [...(smaller?.members ?? [])].find((member) => !members.has(member));
     if (smaller !== undefined && missing !== undefined) {
-      const reason = `in the set ${quote(key)} there was no ${quote(missing)}, but more than in`;
-      findings.add(
-        'strictSerializability',
-        `${reason} another one that had it:`,
-        operation,
-        smaller.operation,
-      );
+      const reason = `its read of the set ${quote(key)} lacks ${quote(missing)}, which is in a read that is no larger:`;
+      findings.add('strictSerializability', reason, operation, smaller.operation);
       return;
     }
     for (const member of members) if (!sizes.has(member)) sizes.set(member, members.size);
@@ -96,7 +91,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
   for (const [member, operation] of adds) {
     const size = sizes.get(member) ?? Infinity;
     if ((sizeOf.get(operation) ?? size) !== size) {
-      findings.add('tornTransaction', `what it added to ${quote(key)} was not there at once`, operation);
+      findings.add('tornTransaction', `its additions to ${quote(key)} did not appear atomically`, operation);
     }
     sizeOf.set(operation, size);
     // The add goes between the first read that contains it and the previous read. The order of several adds
@@ -105,10 +100,10 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
   }
   checkRealTimeOrder(placed, (behind, returnedBefore) => {
     if (sizeOf.get(returnedBefore) === Infinity) {
-      const reason = `what it added to the set ${quote(key)} was not there for a later one:`;
+      const reason = `its addition to the set ${quote(key)} is missing from a later read:`;
       findings.add('acknowledgedWriteLost', reason, returnedBefore, behind);
     } else {
-      const reason = `the set ${quote(key)} had more before it was called:`;
+      const reason = `the set ${quote(key)} already had more members before it was called:`;
       findings.add('realTimeOrder', reason, behind, returnedBefore);
     }
   });

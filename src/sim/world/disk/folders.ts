@@ -184,7 +184,7 @@ export class VirtualFolders {
 
   private folder(path: string): Folder {
     const node = this.node(path);
-    if (!(node instanceof Folder)) throw diskError('ENOENT', 'open folder', path);
+    if (!(node instanceof Folder)) throw diskError('ENOENT', 'open directory', path);
     return node;
   }
 

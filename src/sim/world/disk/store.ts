@@ -197,7 +197,7 @@ export class VirtualStore {
   ): void {
     this.onEffect();
     if (!process.effective) return;
-    assert(this.batch === undefined, 'a second batch was begun while one was under way');
+    assert(this.batch === undefined, 'a second batch was started while one was in flight');
     const batch: BatchUnderWay = { operations: [...operations], undo: undefined };
     this.batch = batch;
     const changesHistory = batch.operations.some(

@@ -137,7 +137,7 @@ export class VirtualStores {
     this.later(process, () => {
       if (this.damaged.has(name)) {
         this.open.delete(name);
-        const message = `the store ${name} is damaged: by a fault of the plan`;
+        const message = `the store ${name} is corrupt (injected fault)`;
         done(new KvorumError('CORRUPT', message, { details: { store: name } }), undefined);
         return;
       }

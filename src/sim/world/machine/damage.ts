@@ -49,13 +49,13 @@ export function damageDisk(
       const from = Math.min(units - 2, Math.floor(place.offset / diskUnitBytes));
       const to = from + 1 + (Math.floor(position * 1_000_000) % (units - from - 1));
       file.misdirect(from * diskUnitBytes, to * diskUnitBytes, diskUnitBytes);
-      return { words: `unit ${from} of file ${file.ordinal} had been written to unit ${to}` };
+      return { words: `sector ${from} of file ${file.ordinal} was written to sector ${to}` };
     }
     case 'storeOpen': {
       const [name] = stores.names();
       if (name === undefined) return undefined;
       stores.damage(name);
-      return { words: `the store ${name} is damaged` };
+      return { words: `the store ${name} is corrupted` };
     }
     case 'storeValue':
       return rotRecord(position, stores);
@@ -81,7 +81,7 @@ function changeState(stores: VirtualStores): DamageDone | undefined {
     .records(name)
     .map((other) => (other.key === appliedKey ? { ...other, value } : other));
   stores.restore(new Map([...stores.copy(), [name, records]]));
-  return { words: `the state of the store ${name} is another one` };
+  return { words: `the state hash of the store ${name} is altered` };
 }
 
 /** Picks one of the bytes that may be corrupted. */

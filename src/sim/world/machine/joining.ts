@@ -87,10 +87,11 @@ function ask(
     engine.close(() => undefined);
     contain(() => {
       if (KvorumError.is(answer)) return refused(answer);
-      if (answer.kind !== 'joined') throw new Error(`a join is answered by ${answer.kind}`);
+      if (answer.kind !== 'joined') throw new Error(`unexpected response to a join: ${answer.kind}`);
       writeFormationRecord(disk, { state: 'forming', ...introduction.open(answer) });
       const folder = readOwnFolder(disk);
-      if (folder === undefined) throw new Error('a node has joined, and its folder does not say so');
+      if (folder === undefined)
+        throw new Error('the node joined, but its data directory has no record of that');
       joined(folder);
     });
   });

@@ -237,7 +237,7 @@ export class Machine {
     const { plan, network } = this.context;
     const identity = { cluster: virtualCluster, kind: 'node', name: order.name } as const;
     if (plan.knobs.certificates === true) network.identities.set(this.name, identity);
-    this.context.log(this.name, 'world', `is to join, as node ${order.name}`, {});
+    this.context.log(this.name, 'world', `will join as node ${order.name}`, {});
     this.startIn(0);
     return true;
   }
@@ -289,7 +289,7 @@ export class Machine {
         this.run(process, { nodeId, name, members: [{ nodeId: name, address }] });
       },
       refused: (error) => {
-        context.log(this.name, 'world', `does not join: ${error.message}`, {});
+        context.log(this.name, 'world', `failed to join: ${error.message}`, {});
         context.count(isVerdict(error) ? 'join refused' : 'join tried again');
         this.isGone = isVerdict(error);
         this.endAfterEvent(process, 'kill');
@@ -356,7 +356,7 @@ export class Machine {
     });
     this.process = process;
     this.node = node;
-    log(this.name, 'world', `starts, for the ${this.incarnation}. time`, {});
+    log(this.name, 'world', `starts (incarnation ${this.incarnation})`, {});
     this.context.processStarts(this, this.software.formatLevelMax);
     const again = this.loop?.nextStarts.shift();
     if (again === undefined) this.loop = undefined;
@@ -383,7 +383,7 @@ export class Machine {
     // In some runs peers are not notified, and still receive the old process's messages in flight.
     this.takeDown({ kind: 'kill' }, Math.floor(position * 64) % 2 === 1);
     const done = damageDisk(damage, position, this.disk, this.stores);
-    this.context.log(this.name, 'world', done?.words ?? 'there is nothing to damage', {});
+    this.context.log(this.name, 'world', done?.words ?? 'there is nothing to corrupt', {});
     if (done !== undefined) {
       this.wasDamaged = true;
       this.lacksAcknowledged = true;
@@ -424,7 +424,7 @@ export class Machine {
     this.olderDisk = undefined;
     this.wasDamaged = true;
     this.mayDiverge = true;
-    this.context.log(this.name, 'world', 'its disk is what it was some time ago', {});
+    this.context.log(this.name, 'world', 'its disk is rolled back', {});
     this.context.count('rolled back');
     this.startIn(downMs);
     return true;
@@ -435,7 +435,7 @@ export class Machine {
     this.isGone = true;
     this.startIn(Infinity);
     this.takeDown({ kind: 'power', unsynced: 'none', entries: 'none' });
-    this.context.log(this.name, 'world', 'is down for ever', {});
+    this.context.log(this.name, 'world', 'is down permanently', {});
   }
 
   /** Call after each event of the machine. Completes a crash that happened during the event. */
@@ -483,7 +483,7 @@ export class Machine {
   }
 
   resume(order: ResumeOrder): void {
-    this.context.log(this.name, 'world', `goes on, ${order}`, {});
+    this.context.log(this.name, 'world', `resumes, ${order}`, {});
     this.process?.resume(order);
   }
 
@@ -584,7 +584,11 @@ export class Machine {
     if (event.kind === 'damageFound' && !this.wasDamaged) {
       // A repair would hide this bug, but a crash alone must never cost a member its log.
       const { message } = event.damage;
-      this.context.violations.add('falseDamage', this.name, `nothing damaged its disk: ${message}`);
+      this.context.violations.add(
+        'falseDamage',
+        this.name,
+        `reported corruption although none was injected: ${message}`,
+      );
     }
     const fault = this.phaseCrash;
     if (fault?.during === undefined || phaseBegins[fault.during] !== event.kind) return;
