@@ -22,7 +22,11 @@ class SignalListener {
     try {
       signal.addEventListener('abort', this.listener);
     } catch (cause) {
-      throw new KvorumError('INVALID_ARGUMENT', 'signal cannot be listened to', { cause });
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        'signal is unusable: its addEventListener threw (see cause)',
+        { cause },
+      );
     }
   }
 

@@ -58,10 +58,7 @@ export function isArray(value: unknown): value is unknown[] {
 }
 
 function unreadable(name: string, cause: unknown): KvorumError {
-  return invalid(
-    `${name} cannot be read: looking at it threw the error that is the cause of this one`,
-    cause,
-  );
+  return invalid(`${name} cannot be read: accessing it threw an error (see cause)`, cause);
 }
 
 /** Runs `read` on a caller's object. An exception from a getter or proxy becomes INVALID_ARGUMENT. */
@@ -127,7 +124,7 @@ export function fieldsOf<Fields extends object>(
   }
   if (stranger !== undefined) throw refuse(stranger.slice(0, 80));
   if (ownFields === 0 && !look(what, () => mayHaveFields(given, known))) {
-    throw invalid(`${what} must be a plain object; a Map, a promise and the like have no options`);
+    throw invalid(`${what} must be a plain object, not a Map, a promise or another class instance`);
   }
   return fields as Fields;
 }
@@ -146,7 +143,7 @@ function mayHaveFields(given: object, known: readonly string[]): boolean {
 function bytesOf(value: unknown, name: string): Uint8Array {
   if (typeof value === 'string') {
     if (!loneSurrogate.test(value)) return toBytes(value);
-    throw invalid(`${name} contains half of a surrogate pair, which UTF-8 cannot carry; give bytes instead`);
+    throw invalid(`${name} contains half of a surrogate pair, which UTF-8 cannot encode; pass bytes instead`);
   }
   // Not `instanceof`: a proxy of a Uint8Array passes that test but has no bytes.
   if (ArrayBuffer.isView(value)) {
@@ -179,7 +176,7 @@ export function isKey(value: unknown): value is BytesLike {
 export function keyOf(value: unknown, name = 'key'): ByteString {
   const key = boundOf(value, name);
   if (key.length === 0)
-    throw invalid(`${name} must not be empty; it has 1 .. ${storeLimits.keyBytesMax} bytes`);
+    throw invalid(`${name} must not be empty; it must have 1 .. ${storeLimits.keyBytesMax} bytes`);
   return key;
 }
 
@@ -202,7 +199,7 @@ export function valueOf(value: unknown, name = 'value'): Uint8Array {
   const bytes = bytesOf(value, name);
   const { valueBytesMax } = storeLimits;
   if (bytes.length <= valueBytesMax) return typeof value === 'string' ? bytes : copyBytes(bytes);
-  const message = `${name} has ${bytes.length} bytes, its limit is ${valueBytesMax}; split it over keys`;
+  const message = `${name} has ${bytes.length} bytes, its limit is ${valueBytesMax}; split it across several keys`;
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax: valueBytesMax } });
 }
 
@@ -213,7 +210,7 @@ export function asksForMore({ previous, lease, ttlMs, guard }: PutOptions): bool
 
 export function updateFunctionOf(value: unknown): UpdateFunction {
   if (typeof value === 'function') return value as UpdateFunction;
-  throw invalid(`update takes a function from the entry to the new value, not ${shown(value)}`);
+  throw invalid(`update takes a function that returns the new value, not ${shown(value)}`);
 }
 
 export function transactionFunctionOf<T>(value: unknown): TransactionFunction<T> {
@@ -238,8 +235,7 @@ export function updatedOf(value: unknown): Uint8Array | undefined {
   // Prevents an unhandled rejection.
   value.catch(() => undefined);
   throw invalid(
-    `the function of an update must give the value itself, not a promise: do before the update what takes ` +
-      `time, or use get, and put with ifRevision`,
+    'the function of an update must return the value itself, not a promise; do asynchronous work before the update, or use get and then put with ifRevision',
   );
 }
 
@@ -332,7 +328,7 @@ export function rangeOf(selection: RangeSelection): { start: ByteString; end: By
   if (end === undefined) return { start: from, end: undefined };
   const to = boundOf(end, 'end');
   if (from < to) return { start: from, end: to };
-  throw invalid(`start must sort before end, byte by byte, and end is not part of the range`);
+  throw invalid(`start must sort before end in byte order; end is exclusive`);
 }
 
 /**
@@ -390,8 +386,7 @@ export function consistencyOf(value: ConsistencyLevel | undefined): Consistency 
     return { kind: 'bounded', maxStalenessMs: Math.floor(maxStalenessMs) };
   }
   throw invalid(
-    `consistency must be 'linearizable', 'leaderLease', 'serializable' or ` +
-      `{ maxStalenessMs: 0 .. ${timeoutMsMax} }, not ${shown(value)}`,
+    `consistency must be 'linearizable', 'leaderLease', 'serializable' or { maxStalenessMs: 0 .. ${timeoutMsMax} }, not ${shown(value)}`,
   );
 }
 
@@ -419,7 +414,8 @@ interface Endpoints {
 export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
   const given = isArray(value) ? look('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
   if (given === undefined || given.length === 0 || given.length > endpointsMax) {
-    const what = given?.length === 0 ? '0 of them' : given === undefined ? shown(value) : 'more of them';
+    const what =
+      given?.length === 0 ? 'an empty array' : given === undefined ? shown(value) : 'a longer array';
     throw invalid(`endpoints must be an array of 1 .. ${endpointsMax} addresses, not ${what}`);
   }
   const found = Array.from(given, (endpoint, index) => endpointOf(endpoint, `endpoints[${index}]`));
@@ -427,7 +423,9 @@ export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
   const plain = found.findIndex(({ scheme }) => scheme === 'ws');
   if (isSecure && plain >= 0) {
     const other = hasTls ? 'tls is given' : 'another one begins with wss://';
-    throw invalid(`endpoints[${plain}] begins with ws://, which is without TLS, and ${other}; leave one out`);
+    throw invalid(
+      `endpoints[${plain}] begins with ws://, which means no TLS, but ${other}; use TLS for all endpoints or for none`,
+    );
   }
   return { endpoints: [...new Set(found.map(({ address }) => address))], isSecure };
 }
@@ -440,7 +438,7 @@ export function tlsOf(value: unknown): GivenTls {
   if (typeof value !== 'object' || value === null || isArray(value) || ArrayBuffer.isView(value)) {
     // Never print the string: it may be a private key.
     const what = typeof value === 'string' ? 'text' : shown(value);
-    throw invalid(`tls must be an object of ${fields}, or a function that gives one, not ${what}`);
+    throw invalid(`tls must be an object of ${fields}, or a function that returns one, not ${what}`);
   }
   const given = fieldsOf(value as TlsOptions, tlsNames, 'tls', (name) => {
     return invalid(`${name} is not a field of tls; its fields are ${fields}`);
@@ -450,7 +448,7 @@ export function tlsOf(value: unknown): GivenTls {
     throw invalid(`tls.passphrase must be text, not ${typeof passphrase}`);
   }
   if (servername !== undefined && !(typeof servername === 'string' && hostPattern.test(servername))) {
-    throw invalid(`tls.servername must be the name of a host or an IP address, not ${shown(servername)}`);
+    throw invalid(`tls.servername must be a host name or an IP address, not ${shown(servername)}`);
   }
   return {
     ca: pemOf(given.ca, 'tls.ca'),
@@ -475,7 +473,7 @@ export function limitsOf(value: unknown): Partial<ClientLimits> | undefined {
   return look('limits', () => {
     const limits = { ...value };
     if (Object.keys(limits).length > 0 || mayHaveFields(value, [])) return limits;
-    throw invalid('it is no plain object');
+    throw invalid('limits must be a plain object');
   });
 }
 
@@ -487,8 +485,7 @@ function endpointOf(
   const port = Number(digits);
   if (host !== undefined && port >= 1 && port <= 65_535) return { address: `${host}:${port}`, scheme };
   throw invalid(
-    `${name} must be host:port, wss://host:port or ws://host:port with a port of 1 .. 65535, ` +
-      `for example 127.0.0.1:7401, not ${shown(value)}`,
+    `${name} must be host:port, wss://host:port or ws://host:port with a port of 1 .. 65535, for example 127.0.0.1:7401, not ${shown(value)}`,
   );
 }
 
@@ -507,12 +504,12 @@ export function leaseIdOf(value: unknown, name = 'lease'): LeaseId | undefined {
   const id =
     typeof value === 'object' && value !== null ? look(name, () => (value as { id?: unknown }).id) : value;
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 1) return id;
-  throw invalid(`${name} must be what kv.lease gives, or the id of a lease, not ${shown(value)}`);
+  throw invalid(`${name} must be a lease from kv.lease or a lease id, not ${shown(value)}`);
 }
 
 export function givenLeaseOf(value: unknown): LeaseId {
   const id = leaseIdOf(value);
-  if (id === undefined) throw invalid('lease must be what kv.lease gives, or the id of a lease');
+  if (id === undefined) throw invalid('lease must be a lease from kv.lease or a lease id');
   return id;
 }
 
@@ -525,7 +522,7 @@ export function ownLeaseOf(value: unknown): LeaseState {
     givenLeaseOf(value);
     return value as LeaseState;
   }
-  throw invalid(`lease must be what kv.lease gives, not ${shown(value)}`);
+  throw invalid(`lease must be a lease from kv.lease, not ${shown(value)}`);
 }
 
 /** Validates the `guard` option: the lock that a write is conditional on. */
@@ -540,7 +537,7 @@ export function guardOf(value: unknown): Guard | undefined {
       };
     }
   }
-  throw invalid(`guard must be a lock, or { key, token } of one, not ${shown(value)}`);
+  throw invalid(`guard must be a lock, or an object with its key and token, not ${shown(value)}`);
 }
 
 function partsOf(guard: object): { readonly key: unknown; readonly token: unknown } {

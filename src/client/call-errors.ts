@@ -60,7 +60,7 @@ export function previousError(
   revision: Revision,
 ): KvorumError {
   const { code, cause, details } = callError(error, { kind: 'write', operation });
-  const message = `the write took effect, but what it replaced could not be read: ${error.message}`;
+  const message = `the write took effect, but the previous entry could not be read: ${error.message}`;
   const facts = { ...details, revision };
   return withCodeInStack(new KvorumError(code, message, { outcome: 'applied', details: facts, cause }));
 }
@@ -87,7 +87,7 @@ export function connectError(
 ): KvorumError {
   const details = { ...failure.details, operation: 'connect', timeoutMs, endpoints: seen.endpoints };
   if (failure.code === 'ABORTED') {
-    const message = 'connect was aborted before a leader answered';
+    const message = 'connect was aborted before a leader responded';
     return withCodeInStack(new KvorumError('ABORTED', message, { details, cause: failure.cause }));
   }
   if (isFinalRefusal(failure)) {
@@ -97,9 +97,8 @@ export function connectError(
   }
   const message =
     failure.code === 'IDENTITY'
-      ? `${failure.message} (${seen.words}); check the endpoints and the authority that it was given`
-      : `no leader answered within ${timeoutMs} ms (${seen.words}); ` +
-        `check the endpoints and that a majority of the nodes runs`;
+      ? `${failure.message} (${seen.words}); check the endpoints and the CA (tls.ca)`
+      : `no leader answered within ${timeoutMs} ms (${seen.words}); check the endpoints and that a majority of the nodes is running`;
   return withCodeInStack(new KvorumError('UNAVAILABLE', message, { details, cause: failure }));
 }
 

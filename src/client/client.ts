@@ -240,8 +240,10 @@ export class KvorumClient implements Kvorum {
       throw new KvorumError('INVALID_ARGUMENT', 'ifRevision is for a single key, not for a range');
     }
     if (wantsPrevious) {
-      const advice = 'to see what a range held, read it at the revision of the delete - 1';
-      throw new KvorumError('INVALID_ARGUMENT', `previous is for a single key, not for a range; ${advice}`);
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        'previous is for a single key, not for a range; to see the deleted entries, read the range at the revision before the delete',
+      );
     }
     const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
     return deleteInParts(range, timeoutMs, {
@@ -430,8 +432,10 @@ export class KvorumClient implements Kvorum {
     const leaseId = check.givenLeaseOf(lease);
     const { count } = await this.#write({ kind: 'keepLeases', leaseIds: [leaseId] }, given);
     if (count > 0) return;
-    const fact = `lease ${leaseId} has ended, or never was, or belongs to somebody else`;
-    throw new KvorumError('LEASE_NOT_FOUND', fact);
+    throw new KvorumError(
+      'LEASE_NOT_FOUND',
+      `lease ${leaseId} not found (expired, revoked, never granted, or owned by another user)`,
+    );
   }
 
   async leases(options: CallOptions = check.noOptions): Promise<readonly LeaseReport[]> {

@@ -125,7 +125,7 @@ async function credentialsOf(
     try {
       given = await tls();
     } catch (cause) {
-      const reason = cause instanceof Error ? cause.message : 'what it threw is no error';
+      const reason = cause instanceof Error ? cause.message : 'it threw a value that is not an Error';
       throw new KvorumError('CONFIG', `tls: the function failed: ${reason}`, { cause });
     }
     return readCredentials(check.tlsOf(given), earlyMs);
@@ -138,9 +138,9 @@ async function inTime<T>(answer: Promise<T>, timeoutMs: number, signal: AbortSig
   let stop = (): void => undefined;
   const end = new Promise<never>((_resolve, reject) => {
     const cancel = (cause: unknown): void =>
-      reject(new KvorumError('ABORTED', 'connect was aborted before it had read tls', { cause }));
+      reject(new KvorumError('ABORTED', 'connect was aborted while loading the TLS credentials', { cause }));
     const giveUp = (): void =>
-      reject(new KvorumError('UNAVAILABLE', `tls gave no certificates within ${timeoutMs} ms`));
+      reject(new KvorumError('UNAVAILABLE', `tls returned no certificates within ${timeoutMs} ms`));
     const timer = platform.setTimeout(giveUp, timeoutMs);
     const call = { cancel };
     if (signal !== undefined) listenTo(signal, call);

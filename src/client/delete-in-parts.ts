@@ -59,7 +59,7 @@ export async function deleteInParts(
     }
   } catch (error) {
     if (deleted === 0 || !KvorumError.is(error)) throw error;
-    const message = `${error.message}; ${deleted} keys of the range were deleted before`;
+    const message = `${error.message}; ${deleted} keys of the range were deleted before the failure`;
     throw new KvorumError(error.code, message, {
       outcome: 'unknown',
       details: { ...error.details, deleted },

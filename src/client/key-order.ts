@@ -61,5 +61,5 @@ export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
 export function keyAfter(key: BytesLike): Uint8Array {
   const next = nextKey(keyOf(key));
   if (next !== undefined) return fromByteString(next);
-  throw new KvorumError('INVALID_ARGUMENT', 'key is the last that can be: no key comes after it');
+  throw new KvorumError('INVALID_ARGUMENT', 'key is the largest possible key: no key comes after it');
 }

@@ -23,7 +23,7 @@ export class Listeners {
   add(name: Name, listener: Listener): void {
     const listeners = this.#of(name, listener);
     if (listeners.size >= listenersMax && !listeners.has(listener)) {
-      const message = `${name} has ${listenersMax} listeners already, its limit; take some away with off`;
+      const message = `${name} has ${listenersMax} listeners already, which is the limit; remove some with off`;
       throw new KvorumError('OVERLOADED', message, { details: { listenersMax } });
     }
     listeners.add(listener);
@@ -48,7 +48,10 @@ export class Listeners {
     if (typeof name !== 'string' || !Object.hasOwn(this.#byName, name)) {
       const names = Object.keys(this.#byName).join(', ');
       const given = typeof name === 'string' ? JSON.stringify((name as string).slice(0, 80)) : typeof name;
-      throw new KvorumError('INVALID_ARGUMENT', `${given} is not an event of a client; they are ${names}`);
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        `${given} is not an event of a client; the events are ${names}`,
+      );
     }
     if (typeof listener === 'function') return this.#byName[name];
     throw new KvorumError('INVALID_ARGUMENT', `the listener must be a function, not ${typeof listener}`);

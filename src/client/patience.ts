@@ -86,10 +86,11 @@ export function patienceOf(engine: ClientEngine, what: string, limits: WaitLimit
   const patience = new Patience();
   patience.endWith(signal, (cause) => new KvorumError('ABORTED', `${what} was aborted`, { cause }));
   if (waitMs === 0) {
-    const message = `${what}: no response within ${timeoutMs} ms; check that a majority of the nodes runs`;
+    const message = `${what}: no response within ${timeoutMs} ms; check that a majority of the nodes is running`;
     patience.endAfter(engine, timeoutMs, () => new KvorumError('UNAVAILABLE', message));
   } else if (waitMs !== undefined) {
-    const late = (): KvorumError => new KvorumError('TIMEOUT', `${what}: nothing came within ${waitMs} ms`);
+    const late = (): KvorumError =>
+      new KvorumError('TIMEOUT', `${what}: timed out after waiting ${waitMs} ms`);
     patience.endAfter(engine, waitMs, late);
   }
   return patience;

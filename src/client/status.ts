@@ -126,6 +126,6 @@ function factsOf(status: NodeStatus): Partial<NodeReport> {
 /** The leader's address. Throws UNAVAILABLE if no leader is known. */
 export function leaderAddressOf({ leader, nodes }: ClusterStatus): string {
   const endpoint = nodes.find((node) => node.id === leader)?.address;
-  if (endpoint === undefined) throw new KvorumError('UNAVAILABLE', 'no leader is known: try again');
+  if (endpoint === undefined) throw new KvorumError('UNAVAILABLE', 'no leader is known; retry');
   return endpoint;
 }

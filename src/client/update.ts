@@ -120,9 +120,7 @@ export class Updates {
     for (let conflicts = 0; ; conflicts++) {
       const sentMs = this.#engine.nowMs();
       if (conflicts > 0 && sentMs >= deadlineMs) {
-        const message =
-          `others changed the key ${conflicts} times before this update could, within ${timeoutMs} ms; it ` +
-          `changed nothing. Give it more time, or spread what is written over several keys`;
+        const message = `other clients changed the key ${conflicts} times within ${timeoutMs} ms, so this update changed nothing; increase timeoutMs or spread the writes over several keys`;
         throw updateError(new KvorumError('TIMEOUT', message, { details: { conflicts } }), key);
       }
       const value = check.updatedOf(fn(entryOf(record)));
@@ -217,9 +215,7 @@ export class Updates {
   /** Resolves with `undefined` when the update may run, or with the error that ended its wait. */
   #wait({ waiting }: Line, { timeoutMs, signal }: Update): Promise<KvorumError | undefined> {
     if (this.#waiting >= updatesWaitingMax) {
-      const message =
-        `${updatesWaitingMax} updates of this client wait for others of the same keys already, its limit; ` +
-        `wait for some of them`;
+      const message = `${updatesWaitingMax} updates of this client are already queued, which is the limit; wait for some to finish`;
       return Promise.resolve(new KvorumError('OVERLOADED', message, { details: { updatesWaitingMax } }));
     }
     return new Promise((resolve) => {
@@ -232,12 +228,12 @@ export class Updates {
         resolve(error);
       };
       const alarm = this.#engine.alarm(() => {
-        const message = `other updates of the key by this client took ${timeoutMs} ms; nothing was changed`;
+        const message = `timed out after ${timeoutMs} ms waiting for this client's earlier updates of the key; nothing was changed`;
         end(new KvorumError('TIMEOUT', message));
       });
       const call = {
         cancel: (cause: unknown) =>
-          end(new KvorumError('ABORTED', 'the update was aborted before its turn', { cause })),
+          end(new KvorumError('ABORTED', 'the update was aborted while it was queued', { cause })),
       };
       if (signal !== undefined) listenTo(signal, call);
       waiting.add(end);

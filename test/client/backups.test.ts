@@ -153,7 +153,7 @@ test('is no whole one when its node goes on the way', async () => {
   cluster.kill(backup.header.nodeId);
   const error = await read(backup).catch((reason: unknown) => reason);
   expect(codeOf(error)).toBe('UNAVAILABLE');
-  expect(String(error)).toContain('begin again');
+  expect(String(error)).toContain('start a new backup');
   // Another node gives another one.
   expect((await read(await kv.backup())).length).toBeGreaterThan(2_100);
 });

@@ -151,7 +151,7 @@ describe('what was there before', () => {
     const kv = await filled(cluster, ['a/1', 'a/2', 'b']);
     await expect(kv.delete({ prefix: 'a/' }, { previous: true })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
-      message: expect.stringContaining('revision of the delete - 1') as string,
+      message: expect.stringContaining('revision before the delete') as string,
     });
     const { revision } = await kv.delete({ prefix: 'a/' });
     expect(texts(await kv.range({ prefix: 'a/', revision: revision - 1 }).all())).toEqual(['a/1', 'a/2']);

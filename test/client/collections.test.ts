@@ -187,7 +187,7 @@ describe('what is stored and does not fit', () => {
         code: 'INVALID_VALUE',
         details: { key: 'users/2', issues: [{ path: 'age' }] },
       });
-      expect(misfit.message).toMatch(/^read users\/2: what is stored does not fit the schema: age: /);
+      expect(misfit.message).toMatch(/^read users\/2: the stored value does not fit the schema: age: /);
       expect((await errorOf(() => users.get('3'))).message).toMatch(/^read users\/3: .* cannot be decoded: /);
       const birthday = (user: CollectionEntry<User> | undefined): User | undefined =>
         user && { ...user.value, age: user.value.age + 1 };
@@ -395,7 +395,7 @@ describe('a value of an earlier version', () => {
       await people.update('1', (person) => person?.value);
       expect(await values()).toEqual(['Lovelace', 'Hopper', 'Turing']);
       const tooNew = await errorOf(() => first.get('1'));
-      expect(tooNew.message).toContain('it is of version 3, and this collection knows up to 1');
+      expect(tooNew.message).toContain('it has version 3, but this collection supports versions up to 1');
       expect((await errorOf(() => second.update('1', (old) => old?.value))).code).toBe('INVALID_VALUE');
     }));
 
@@ -431,8 +431,8 @@ test('a collection is refused that could not work', () =>
     for (const [words, ...given] of [
       ['prefix must be', 5, User],
       ['prefix must be', Buffer.from('users/'), User],
-      ['schema must be', 'users/', undefined],
-      ['schema must be', 'users/', { parse: () => 1 }],
+      ['schema must implement', 'users/', undefined],
+      ['schema must implement', 'users/', { parse: () => 1 }],
       ['codec must be json, msgpack, text, raw, or', 'users/', User, { codec: 'xml' }],
       ['codec must be', 'users/', User, { codec: { encode: () => '' } }],
       ['version must be an integer 1 .. 127', 'users/', User, { version: 128, upgrade: () => ada }],

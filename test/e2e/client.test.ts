@@ -97,12 +97,14 @@ test('the examples of docs/collections.md are one program, which prints what it 
     '42 Ada 37',
     '44 Grace 37',
     '2 Grace',
-    expect.stringMatching(/^true read users\/45: what is stored does not fit the schema: age: /),
+    expect.stringMatching(/^true read users\/45: the stored value does not fit the schema: age: /),
     'Ada',
     'Grace',
     '45 INVALID_VALUE',
     "{ first: 'Ada', last: '', age: 37 }",
-    expect.stringMatching(/^read users\/42: .* it is of version 2, and this collection knows up to 1$/),
+    expect.stringMatching(
+      /^read users\/42: .* it has version 2, but this collection supports versions up to 1$/,
+    ),
   ]);
 });
 

@@ -144,7 +144,7 @@ class OpenBackup implements Backup {
     this.#stream = stream;
     if (from === undefined || stream.nodeId === undefined || stream.nodeId === from) return;
     stream.close();
-    const known = others.length === 0 ? 'none is' : `those of the cluster are ${others.join(', ')}`;
+    const known = others.length === 0 ? 'no nodes are known yet' : `the known nodes are ${others.join(', ')}`;
     this.#tryAgain(new KvorumError('UNAVAILABLE', `node ${from} is not connected; ${known}`));
   }
 
@@ -194,9 +194,9 @@ class OpenBackup implements Backup {
   }
 
   #begun(first: Frame | undefined): void {
-    const header = first === undefined ? 'it begins with a part of its header' : decodeHeader(first.body);
+    const header = first === undefined ? 'its header is incomplete' : decodeHeader(first.body);
     if (typeof header === 'string')
-      throw new KvorumError('PROTOCOL', `what the node sent is wrong: ${header}`);
+      throw new KvorumError('PROTOCOL', `the node sent an invalid backup: ${header}`);
     this.#header = header;
     this.#engine.endWait();
     this.#opening?.resolve(this);
@@ -206,11 +206,13 @@ class OpenBackup implements Backup {
 
   #ended(error: KvorumError | undefined): void {
     if (this.#header === undefined) {
-      this.#refused(error ?? new KvorumError('UNAVAILABLE', 'the node ended the backup at once'));
+      this.#refused(
+        error ?? new KvorumError('UNAVAILABLE', 'the node ended the backup without sending data'),
+      );
       return;
     }
     const why = error ?? this.#missing();
-    const lost = `the backup broke off: ${why?.message}; what has come of it is of no use, begin again`;
+    const lost = `the backup was interrupted: ${why?.message}; discard the partial data and start a new backup`;
     this.#end(why === undefined ? undefined : new KvorumError(why.code, lost, { cause: why }));
   }
 
@@ -232,8 +234,8 @@ class OpenBackup implements Backup {
 
   #lateError(): KvorumError {
     const { patienceMs } = this.#wanted;
-    const fact = `nothing came of the backup within ${patienceMs} ms`;
-    return new KvorumError('TIMEOUT', `${fact}: ${this.#refusal?.message ?? this.#engine.describe()}`);
+    const reason = this.#refusal?.message ?? this.#engine.describe();
+    return new KvorumError('TIMEOUT', `no backup data arrived within ${patienceMs} ms: ${reason}`);
   }
 
   #end(error: KvorumError | undefined): void {

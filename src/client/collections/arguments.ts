@@ -14,14 +14,17 @@ export function formOf<Value, Input>(
   // An invalid schema may be any value, including `undefined`.
   const standard = check.look('schema', () => (schema as typeof schema | undefined)?.['~standard']);
   if (standard?.version !== 1 || typeof standard.validate !== 'function') {
-    const advice = 'as those of zod, valibot and arktype are in their newer versions';
-    throw check.invalid(`schema must be one of Standard Schema, version 1, ${advice}`);
+    throw check.invalid(
+      'schema must implement Standard Schema version 1, as recent versions of zod, valibot and arktype do',
+    );
   }
   if (!Number.isInteger(version) || version < 1 || version > versionMax) {
     throw check.invalid(`version must be an integer 1 .. ${versionMax}, not ${check.shown(version)}`);
   }
   if (typeof upgrade !== (version === 1 ? 'undefined' : 'function')) {
-    throw check.invalid('upgrade must be a function from version 2 on, and is never called before');
+    throw check.invalid(
+      'upgrade must be a function if version is 2 or more, and must be absent for version 1',
+    );
   }
   return new Form(schema, codecOf(codec), version, upgrade);
 }

@@ -58,9 +58,9 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     this.#form = form;
     this.#prefixBytes = check.keyOf(prefix, 'prefix');
     if (typeof prefix !== 'string' || endsInWord.test(prefix)) {
-      const rule = `prefix must be text that ends in a separator, such as 'users/'`;
-      const reason = 'else it would hold the keys of others whose names begin so';
-      throw check.invalid(`${rule}, not ${check.shown(prefix)}: ${reason}`);
+      throw check.invalid(
+        `prefix must be text that ends in a separator, such as 'users/', not ${check.shown(prefix)}; otherwise it would also match unrelated keys`,
+      );
     }
     this.prefix = prefix;
   }
@@ -183,7 +183,9 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
       const { keyText } = stored;
       if (keyText.startsWith(prefix))
         return new CollectionEntry(keyText.slice(prefix.length), stored, decode);
-      throw check.invalid(`the key of the entry must begin with ${prefix}, unlike ${check.shown(keyText)}`);
+      throw check.invalid(
+        `the key of the entry must begin with ${prefix}, but it is ${check.shown(keyText)}`,
+      );
     };
   }
 

@@ -73,9 +73,9 @@ export class Form<Value, Input> {
     } catch (error) {
       const fact =
         error instanceof Misfit || error instanceof SchemaThrew
-          ? 'does not fit the schema'
-          : 'cannot be decoded';
-      throw errorOf('INVALID_VALUE', 'read', key, `what is stored ${fact}: `, error);
+          ? 'the stored value does not fit the schema: '
+          : 'the stored value cannot be decoded: ';
+      throw errorOf('INVALID_VALUE', 'read', key, fact, error);
     }
   }
 
@@ -86,7 +86,9 @@ export class Form<Value, Input> {
 
   #valueOf(body: Uint8Array, version: number): Value {
     if (version > this.#version) {
-      throw new Error(`it is of version ${version}, and this collection knows up to ${this.#version}`);
+      throw new Error(
+        `it has version ${version}, but this collection supports versions up to ${this.#version}`,
+      );
     }
     const found = this.#codec.decode(body);
     if (version === this.#version || this.#upgrade === undefined) return this.#validated(found);
@@ -94,7 +96,7 @@ export class Form<Value, Input> {
     try {
       upgraded = this.#upgrade(found, version);
     } catch (cause) {
-      throw new Error(`upgrade threw the cause of this error for version ${version}`, { cause });
+      throw new Error(`upgrade threw for a value of version ${version} (see cause)`, { cause });
     }
     return this.#validated(upgraded);
   }

@@ -115,11 +115,15 @@ async function deleteListedKeys(
     }
   } catch (error) {
     if (deleted === 0 || !KvorumError.is(error)) throw error;
-    throw new KvorumError(error.code, `${error.message}; ${deleted} keys of the range were deleted before`, {
-      outcome: 'unknown',
-      details: { ...error.details, deleted },
-      cause: error,
-    });
+    throw new KvorumError(
+      error.code,
+      `${error.message}; ${deleted} keys of the range were deleted before the failure`,
+      {
+        outcome: 'unknown',
+        details: { ...error.details, deleted },
+        cause: error,
+      },
+    );
   }
   return { deleted, revision: revision || (entries.revision ?? 0) };
 }

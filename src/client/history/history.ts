@@ -105,11 +105,14 @@ export async function undo(calls: HistoryCalls, revision: Revision): Promise<Und
       : [{ key: shownKey(key), revision: now }];
   });
   const names = written.map(({ key, revision: now }) => `${key} (now at ${now})`);
-  const how = names.length > 0 ? `: ${names.join(', ')}` : ', or too much was written since to tell';
-  const fact = `undo: revision ${revision} was written over${how}`;
-  throw new KvorumError('CONFLICT', `${fact}; nothing was changed`, {
-    details: { operation: 'undo', revision, changed: written },
-  });
+  const how = names.length > 0 ? `: ${names.join(', ')}` : ', or there were too many later writes to check';
+  throw new KvorumError(
+    'CONFLICT',
+    `undo: keys of revision ${revision} have been overwritten${how}; nothing was changed`,
+    {
+      details: { operation: 'undo', revision, changed: written },
+    },
+  );
 }
 
 /**
@@ -168,8 +171,10 @@ async function lastChanges(
     through = revision;
     for (const change of changes) last.set(change.key, change);
     if (last.size > differencesMax) {
-      const fact = `more than ${differencesMax} keys were changed`;
-      throw new KvorumError('TOO_LARGE', `${fact}; ask for a part of the keys, or revisions closer together`);
+      throw new KvorumError(
+        'TOO_LARGE',
+        `more than ${differencesMax} keys were changed; select a smaller key range or revisions that are closer together`,
+      );
     }
     const newest = changes.at(-1);
     if (!more || newest === undefined) return last;
