@@ -88,6 +88,7 @@ export const errorCodes = {
   INTERNAL: { retryable: false },
 } as const satisfies Record<string, { retryable: boolean }>;
 
+/** The `code` of a KvorumError. Branch on it rather than on the message. */
 export type ErrorCode = keyof typeof errorCodes;
 
 /**
@@ -96,6 +97,7 @@ export type ErrorCode = keyof typeof errorCodes;
  */
 export type Outcome = 'none' | 'unknown' | 'applied';
 
+/** The optional fields of a new KvorumError: its `outcome` (default `none`), `details` and `cause`. */
 export interface KvorumErrorOptions {
   readonly outcome?: Outcome;
   readonly details?: Readonly<Record<string, unknown>>;

@@ -41,6 +41,7 @@ import { planDescriptors, type DescriptorPlan } from './space/descriptor-plan.js
 import { openFilesOfProcess } from './space/open-files.js';
 import { packageVersion } from './version.js';
 
+/** Options of `startServer`. */
 export interface ServerOptions {
   /** The id of this node in `cluster`. */
   readonly nodeId: string;
@@ -80,6 +81,7 @@ interface ResolvedOptions extends ServerOptions {
   readonly cluster: ClusterConfig;
 }
 
+/** A node that `startServer` has started. */
 export interface RunningServer {
   /** The advertised host:port for peers, clients and HTTP. */
   readonly address: string;
@@ -116,6 +118,15 @@ const slowDiskMs = 5_000;
  * Rejects with `CONFIG` (unknown node id, port in use, too few file descriptors), `IDENTITY` (the data
  * directory is in use) or `DISK` (it cannot be created or locked). Errors in the directory's contents are
  * found later: see `stopped`.
+ *
+ * @example
+ * ```ts
+ * import { loadClusterFile, startServer } from 'kvorum/server';
+ *
+ * const cluster = loadClusterFile('cluster.json');
+ * const server = await startServer({ nodeId: 'n1', cluster, dataDirectory: 'data/n1' });
+ * await server.stop();
+ * ```
  */
 export async function startServer(given: ServerOptions): Promise<RunningServer> {
   const options: ResolvedOptions = { ...given, cluster: completeCluster(given.cluster) };

@@ -147,6 +147,13 @@ function withArticle(noun: string): string {
 /**
  * Reads and validates a cluster file in UTF-8 or UTF-16, with any line endings. `memoryBudgetBytes` (from
  * `--memory-budget`) overrides the file's budget. Throws `CONFIG`, naming the file and the field or position.
+ *
+ * @example
+ * ```ts
+ * import { loadClusterFile } from 'kvorum/server';
+ *
+ * const cluster = loadClusterFile('cluster.json');
+ * ```
  */
 export function loadClusterFile(path: string, memoryBudgetBytes?: number): ClusterConfig {
   let bytes: Uint8Array;
@@ -176,7 +183,16 @@ export function loadClusterFile(path: string, memoryBudgetBytes?: number): Clust
   return { ...config, tls: { ...config.tls, folder: resolve(dirname(path), config.tls.folder) } };
 }
 
-/** Like `loadClusterFile`, for a parsed JSON value. `source` names it in errors. */
+/**
+ * Like `loadClusterFile`, for a parsed JSON value. `source` names it in errors.
+ *
+ * @example
+ * ```ts
+ * import { parseClusterConfig } from 'kvorum/server';
+ *
+ * const cluster = parseClusterConfig({ members: [{ id: 'n1', address: '127.0.0.1:7401' }] }, 'my config');
+ * ```
+ */
 export function parseClusterConfig(json: unknown, source: string, memoryBudgetBytes?: number): ClusterConfig {
   const parsed = clusterFile.safeParse(json, { error: describeIssue });
   if (!parsed.success) {

@@ -228,6 +228,7 @@ const sliceMs = {
 
 export type WalConfig = ValuesOf<typeof walSettings>;
 
+/** All settings of a node, by group. */
 export type NodeConfig = {
   readonly [Group in SettingGroup]: ValuesOf<(typeof nodeSettings)[Group]>;
 } & {
@@ -243,6 +244,7 @@ export type NodeConfig = {
   readonly sliceMs: Millis;
 };
 
+/** The default value of every node setting. */
 export const defaultNodeConfig: NodeConfig = {
   raft: defaultsOf(nodeSettings.raft),
   wal: defaultsOf(nodeSettings.wal),

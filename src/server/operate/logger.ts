@@ -5,6 +5,7 @@ import { pino } from 'pino';
 import type { Logger } from '../../base/env.js';
 import type { LogSink } from './log-sink.js';
 
+/** The lowest severity that is logged. `silent` logs nothing. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
 
 /** A logger whose lines carry the node's id. */

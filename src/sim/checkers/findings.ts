@@ -4,6 +4,7 @@
 import { describeHistoryOperation, type HistoryOperation } from '../history/file.js';
 import type { InvariantId } from './violations.js';
 
+/** A violation that a checker found in a history, with the operations that prove it. */
 export interface Finding {
   readonly id: InvariantId;
   readonly key: string;

@@ -58,6 +58,7 @@ export type InvariantId =
   | 'twoHistories'
   | 'exception';
 
+/** An invariant violation that a simulation found. */
 export interface Violation {
   readonly id: InvariantId;
   /** Microseconds of virtual time. */

@@ -32,6 +32,7 @@ export type HistoryKind = 'get' | 'put' | 'delete' | 'cas' | 'txn';
  */
 export type HistoryStatus = 'ok' | 'fail' | 'unknown';
 
+/** How an operation in a history ended, and what it returned. */
 export interface HistoryOutcome {
   readonly st: HistoryStatus;
   /**
@@ -100,6 +101,14 @@ type Steps = Pick<HistoryOperation, 'steps'>;
  * Parses a history file. Operations are returned in file order, which need not be time order, and empty lines
  * are skipped. Throws INVALID_ARGUMENT with the line, field and reason for the first invalid operation, or
  * with both lines if two operations of one client overlap.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { parseHistory } from 'kvorum/testing';
+ *
+ * const history = parseHistory(readFileSync('history.jsonl', 'utf8'));
+ * ```
  */
 export function parseHistory(text: string): HistoryOperation[] {
   const operations: HistoryOperation[] = [];
@@ -126,7 +135,18 @@ export function parseHistory(text: string): HistoryOperation[] {
   return operations;
 }
 
-/** Serializes operations in the format that `parseHistory` reads. */
+/**
+ * Serializes operations in the format that `parseHistory` reads.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { formatHistory, parseHistory } from 'kvorum/testing';
+ *
+ * const history = parseHistory(readFileSync('history.jsonl', 'utf8'));
+ * console.log(formatHistory(history.slice(0, 10)));
+ * ```
+ */
 export function formatHistory(operations: Iterable<HistoryOperation>): string {
   const lines: string[] = [];
   for (const { c, op, k, keys, v, exp, steps, call, ret, out } of operations) {

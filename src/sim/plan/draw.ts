@@ -17,6 +17,7 @@ import type { Conditions } from '../world/network/ways.js';
 import type { LinkMode } from '../world/network/connection.js';
 import type { DiskTimes } from '../world/disk/disk.js';
 
+/** Options of `planOf`, which fix parts of the plan instead of drawing them from the seed. */
 export interface PlanOptions {
   /**
    * The length of the fault phase in virtual milliseconds. Default: usually 20 s, sometimes 60 s or 300 s.
@@ -39,7 +40,16 @@ const defaultHealMs = 120_000;
 /** In a shorter run no leader is elected before the other nodes are paused. */
 const crownedSafetyMsMin = 5_000;
 
-/** Generates the plan for a seed. The same seed and options give the same plan. */
+/**
+ * Generates the plan for a seed. The same seed and options give the same plan.
+ *
+ * @example
+ * ```ts
+ * import { planOf } from 'kvorum/testing';
+ *
+ * const plan = planOf(42, { nodes: 3 });
+ * ```
+ */
 export function planOf(seed: number, options: PlanOptions = {}): Plan {
   const plan = withTransactions(new Prng(seed ^ 0xffffffff), drawPlan(seed, options));
   if (!isFree(options)) return plan;

@@ -207,6 +207,14 @@ const planFields: FieldChecks<Plan> = {
 /**
  * Parses and validates a plan file. Throws INVALID_ARGUMENT with the path and the reason, for example
  * `faults[3].untilMs is missing`.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { readPlan } from 'kvorum/testing';
+ *
+ * const plan = readPlan(readFileSync('plan.json', 'utf8'));
+ * ```
  */
 export function readPlan(planText: string): Plan {
   if (planText.length > planTextLengthMax) {
@@ -233,7 +241,16 @@ export function readPlan(planText: string): Plan {
   return checked;
 }
 
-/** Serializes a plan as JSON, with one machine, client, operation or fault per line for easy editing. */
+/**
+ * Serializes a plan as JSON, with one machine, client, operation or fault per line for easy editing.
+ *
+ * @example
+ * ```ts
+ * import { planOf, writePlan } from 'kvorum/testing';
+ *
+ * console.log(writePlan(planOf(42)));
+ * ```
+ */
 export function writePlan(plan: Plan): string {
   const fields = Object.entries(plan).map(([name, value]) => `  ${JSON.stringify(name)}: ${lines(value)}`);
   return `{\n${fields.join(',\n')}\n}\n`;

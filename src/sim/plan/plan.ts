@@ -141,6 +141,10 @@ export interface LeaseholderPlan {
   readonly endsBy: 'revoking' | 'forgetting' | 'stalling';
 }
 
+/**
+ * The complete input of a simulation: machines, clients, operations and faults. The same plan gives the same
+ * run.
+ */
 export interface Plan {
   readonly formatVersion: 1;
   readonly seed: number;

@@ -12,6 +12,7 @@ import type { Plan } from '../plan/plan.js';
 import { endingAt, plainer, withoutClient, withoutMachine } from '../plan/shrink-steps.js';
 import { runSimulation } from './simulator.js';
 
+/** The progress that `shrinkPlan` reports to `onProgress`. */
 export interface ShrinkProgress {
   /** What is being tried, for a progress line. */
   readonly phase: string;
@@ -22,6 +23,7 @@ export interface ShrinkProgress {
   readonly operations: number;
 }
 
+/** Options of `shrinkPlan`. */
 export interface ShrinkOptions {
   /** Returns a plan's first violation, if any. Default: run it with `runSimulation`. */
   readonly check?: (plan: Plan) => Violation | undefined;
@@ -32,6 +34,7 @@ export interface ShrinkOptions {
   readonly onProgress?: (progress: ShrinkProgress) => void;
 }
 
+/** The result of `shrinkPlan`: the smallest failing plan that it found. */
 export interface ShrinkResult {
   /** Violates the same invariant as the original plan, and is no larger. */
   readonly plan: Plan;
@@ -56,6 +59,14 @@ export function sizeOf({ faults, operations }: Plan): number {
 /**
  * Returns the smallest plan found that violates the same invariant. Throws INVALID_ARGUMENT if the given plan
  * passes.
+ *
+ * @example
+ * ```ts
+ * import { planOf, runSimulation, shrinkPlan } from 'kvorum/testing';
+ *
+ * const plan = planOf(42);
+ * if (runSimulation(plan).violations.length > 0) console.log(shrinkPlan(plan, { runsMax: 500 }).plan);
+ * ```
  */
 export function shrinkPlan(plan: Plan, options: ShrinkOptions = {}): ShrinkResult {
   const check = options.check ?? ((candidate: Plan) => runSimulation(candidate).violations[0]);

@@ -29,6 +29,7 @@ import { Watches } from './watches.js';
 import { firstClientOrdinal, World } from './world.js';
 import { virtualCluster } from '../world/network/network.js';
 
+/** The result of `runSimulation`. The run passed if `violations` is empty. */
 export interface SimulationResult {
   readonly seed: number;
   /** A hash of all events and the final state, as 16 hexadecimal digits. Equal plans give equal hashes. */
@@ -42,6 +43,7 @@ export interface SimulationResult {
   readonly trace: readonly string[];
 }
 
+/** Options of `runSimulation`. */
 export interface SimulationOptions {
   /**
    * `words` (the default) keeps the most recent significant events. `full` keeps everything, including
@@ -52,7 +54,16 @@ export interface SimulationOptions {
   readonly observer?: SimulationObserver;
 }
 
-/** Runs the plan to its end, or to the first invariant violation. */
+/**
+ * Runs the plan to its end, or to the first invariant violation.
+ *
+ * @example
+ * ```ts
+ * import { planOf, runSimulation } from 'kvorum/testing';
+ *
+ * const { violations, hash } = runSimulation(planOf(42));
+ * ```
+ */
 export function runSimulation(plan: Plan, options: SimulationOptions = {}): SimulationResult {
   return new Simulation(plan, options).run();
 }

@@ -27,6 +27,16 @@ const pollMs = 10;
 /**
  * Creates a cluster and waits until all nodes know its leader, which takes milliseconds of real time. Rejects
  * with INVALID_ARGUMENT for an invalid option.
+ *
+ * @example
+ * ```ts
+ * import { testCluster } from 'kvorum/testing';
+ *
+ * await using cluster = await testCluster({ nodes: 3, seed: 1 });
+ * const kv = cluster.client();
+ * cluster.crash(cluster.leader);
+ * await kv.put('a', '1'); // succeeds after the failover
+ * ```
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const cluster = new TestCluster(check.optionsOf(options));

@@ -3,6 +3,7 @@
 
 import type { ClientLimits } from '../../client/engine/limits.js';
 
+/** Options of `testCluster`. */
 export interface TestClusterOptions {
   /** The number of nodes, 1 to 7. Default 3. */
   readonly nodes?: number | undefined;
@@ -10,6 +11,7 @@ export interface TestClusterOptions {
   readonly seed?: number | undefined;
 }
 
+/** Options of a test cluster's `client`. */
 export interface TestClientOptions {
   /**
    * The client's name in `partition` and `cut`: 1 to 64 letters, digits, `.`, `_` or `-`. Default c1, c2, …
@@ -20,6 +22,7 @@ export interface TestClientOptions {
   readonly limits?: Partial<ClientLimits> | undefined;
 }
 
+/** The time limit of a test cluster's waits. */
 export interface WaitOptions {
   /** Virtual milliseconds. 1 .. 2^31-1; default 10,000. */
   readonly timeoutMs?: number | undefined;

@@ -65,6 +65,15 @@ export class OneRevisionEach {
 /**
  * Checks that each write in a history with revisions was applied at most once. A missing revision counts as
  * unknown. Keys used by transactions are skipped.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { checkExactlyOnce, parseHistory } from 'kvorum/testing';
+ *
+ * const history = parseHistory(readFileSync('history.jsonl', 'utf8'));
+ * for (const { message } of checkExactlyOnce(history)) console.log(message);
+ * ```
  */
 export function checkExactlyOnce(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();

@@ -17,6 +17,7 @@ import { smallestViolation } from '../search/smallest-violation.js';
 
 export type { SearchLimits } from '../search/search-budget.js';
 
+/** The result of `checkLinearizability`: linearizable, a violation, or undecided. */
 export type LinearizabilityResult =
   | { readonly result: 'linearizable' }
   | {
@@ -35,6 +36,16 @@ export type LinearizabilityResult =
  * take effect at any time after its call, even after its return, or never. A violation on any key takes
  * precedence over an undecided key. Throws INVALID_ARGUMENT for limits below 1, or for `budgetMs` without
  * `nowMs`.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { checkLinearizability, parseHistory } from 'kvorum/testing';
+ *
+ * const history = parseHistory(readFileSync('history.jsonl', 'utf8'));
+ * const check = checkLinearizability(history);
+ * if (check.result === 'violation') console.log(check.explanation);
+ * ```
  */
 export function checkLinearizability(
   operations: readonly HistoryOperation[],

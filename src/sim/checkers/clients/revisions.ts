@@ -158,6 +158,15 @@ export function checkRevisionsInTime(operations: readonly OperationRecord[], vio
 /**
  * Checks a history by replaying it in revision order. Responses without a revision and keys used by
  * transactions are skipped. For a complete check, also call `checkExactlyOnce`.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { checkByRevisions, parseHistory } from 'kvorum/testing';
+ *
+ * const history = parseHistory(readFileSync('history.jsonl', 'utf8'));
+ * for (const { message } of checkByRevisions(history)) console.log(message);
+ * ```
  */
 export function checkByRevisions(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();

@@ -42,6 +42,15 @@ export interface FinalState {
  * Checks that every acknowledged write is in `final` or could have been overwritten. Read `final` after all
  * operations have ended; a missing key counts as absent. Writes without a revision are ordered by time alone.
  * Keys used by transactions are skipped.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { checkDurability, parseHistory } from 'kvorum/testing';
+ *
+ * const history = parseHistory(readFileSync('history.jsonl', 'utf8'));
+ * const findings = checkDurability(history, new Map([['a', { value: '1', version: 1, rev: 7 }]]));
+ * ```
  */
 export function checkDurability(
   operations: readonly HistoryOperation[],

@@ -1,6 +1,7 @@
 // Limits the cost of a linearizability search. Counting steps and configurations gives the same result on
 // every machine. A caller can also pass a clock to set a time limit; this file never reads one itself.
 
+/** Limits on the time and memory of a linearizability search. */
 export interface SearchLimits {
   /** The maximum number of search steps; tens of millions run per second. Default 200,000,000; at least 1. */
   readonly stepsMax?: number;

@@ -11,6 +11,15 @@ import { checkSets } from './sets.js';
  * Checks for one order of all transactions, each between its call and its return, that explains every read of
  * a list, set or counter. Operations without `steps` are skipped. Throws INVALID_ARGUMENT if an element was
  * written twice.
+ *
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs';
+ * import { checkTransactions, parseHistory } from 'kvorum/testing';
+ *
+ * const history = parseHistory(readFileSync('history.jsonl', 'utf8'));
+ * for (const { message } of checkTransactions(history)) console.log(message);
+ * ```
  */
 export function checkTransactions(operations: readonly HistoryOperation[]): Finding[] {
   const findings = new Findings();
