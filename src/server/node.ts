@@ -369,8 +369,8 @@ export class ServerNode {
     if (hello !== undefined) return hello;
     const isForming = this.life.standing.kind === 'forming';
     return isForming
-      ? 'this node is not part of a formed cluster yet: it waits for the other members'
-      : 'this node is starting: it reads its data, and serves when it has';
+      ? 'this node is waiting for the other members to bootstrap the cluster'
+      : 'this node is starting and cannot serve requests yet';
   }
 
   private createClients(wake: () => void): Clients {

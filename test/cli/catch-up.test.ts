@@ -18,17 +18,17 @@ async function linesOf(lookAt: (ms: number) => CatchUpLook | undefined): Promise
 
 test('a line every five seconds, until it keeps up with writes that go on', async () => {
   const lines = await linesOf((ms) => {
-    if (ms < 7_000) return { ...empty, trouble: 'gets a snapshot', snapshotBytes: ms / 10 };
+    if (ms < 7_000) return { ...empty, trouble: 'receiving a snapshot', snapshotBytes: ms / 10 };
     return { ...empty, entriesBehind: 20, commitIndex: ms, appliedIndex: ms - 5 };
   });
   expect(lines).toEqual([
-    'catching up: entry 0 of 900, 50 B of a snapshot received (the leader reports: gets a snapshot)',
-    'catching up: entry 0 of 900, 550 B of a snapshot received (the leader reports: gets a snapshot)',
+    'catching up: entry 0 of 900, 50 B of a snapshot received (the leader reports: receiving a snapshot)',
+    'catching up: entry 0 of 900, 550 B of a snapshot received (the leader reports: receiving a snapshot)',
     'caught up with the cluster at entry 6995',
   ]);
 });
 
 test('who is stuck is told why, until it is removed', async () => {
-  const lines = await linesOf((ms) => (ms < 3_000 ? { ...empty, trouble: 'not heard from' } : undefined));
-  expect(lines).toEqual(['catching up: entry 0 of 900 (the leader reports: not heard from)']);
+  const lines = await linesOf((ms) => (ms < 3_000 ? { ...empty, trouble: 'not responding' } : undefined));
+  expect(lines).toEqual(['catching up: entry 0 of 900 (the leader reports: not responding)']);
 });

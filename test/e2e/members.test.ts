@@ -203,11 +203,11 @@ test('what cannot be is refused with words that say what to do, and disturbs not
   const cases: [string, string, string[]][] = [
     ['silent', `${nobody}: connect ECONNREFUSED`, join('n4', isFree, ['--join', nobody])],
     ['name', 'choose another name (--node)', join('n1', isFree)],
-    ['address', 'give the new node one of its own (--address)', join('n4', taken)],
+    ['address', 'give the new node a different one (--address)', join('n4', taken)],
     ['used', 'the token was used by node n2', join('n4', isFree, ['--token', used])],
     ['expired', 'the token expired at', join('n4', isFree, ['--token', expired])],
-    ['foreign', 'the token is none of this cluster', join('n4', isFree, ['--token', other.token()])],
-    ['torn', 'copy all of what', join('n4', isFree, ['--token', used.slice(0, -1)])],
+    ['foreign', 'the token was not issued by this cluster', join('n4', isFree, ['--token', other.token()])],
+    ['torn', 'copy the whole output', join('n4', isFree, ['--token', used.slice(0, -1)])],
     ['whom', 'there is no member n9', join('n4', isFree, ['--replace', 'n9'])],
   ];
   await Promise.all([
@@ -222,14 +222,14 @@ test('what cannot be is refused with words that say what to do, and disturbs not
   writeFileSync(file, JSON.stringify({ name: 'shop', tls: {}, members: [{ id: 'n4', address: isFree }] }));
   const unproved = await refused('unproved', join('n4', isFree, ['--cluster', file]));
   expect(unproved).toContain('also give a user certificate (KVORUM_CA');
-  expect((await other.change('remove', 'n1')).stderr).toContain('let another one join first');
+  expect((await other.change('remove', 'n1')).stderr).toContain('add another one first');
 
   // What was refused is done right on the same folder, as the words advise.
   await cluster.start('name', isFree, join('n4', isFree, ['--learner']));
   cluster.seats.get('name')?.command.child.kill('SIGSTOP');
   const lags = async (): Promise<boolean> => {
     const learner = (await client.members.list()).find(({ id }) => id === 'n4');
-    return learner?.trouble.includes('not heard from') === true;
+    return learner?.trouble.includes('not responding') === true;
   };
   await until(lags, 'the learner to be missed');
   expect((await cluster.change('promote', 'n4')).stderr).toContain('has not caught up');
@@ -242,7 +242,7 @@ test('what cannot be is refused with words that say what to do, and disturbs not
   const misses = async (): Promise<boolean> =>
     (await client.members.list()).some(({ id, trouble }) => id === 'n3' && trouble !== '');
   await until(misses, 'n3 to be missed');
-  expect((await cluster.change('remove', 'n2')).stderr).toContain('no majority would be left');
+  expect((await cluster.change('remove', 'n2')).stderr).toContain('no majority of the');
   await client.put('still', 'writes');
   const members = await client.members.list();
   expect(members.map(({ id, role }) => [id, role])).toEqual(['n1', 'n2', 'n3'].map((id) => [id, 'voter']));

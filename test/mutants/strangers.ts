@@ -40,8 +40,8 @@ export const strangerMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/cluster/identity.ts',
-        find: 'is not a member of the cluster of node ${own.nodeId}`;',
-        replace: 'is not a member of cluster ${formed.clusterId} of node ${own.nodeId}`;',
+        find: 'is not a member of the cluster of node ${own.nodeId}: stop it',
+        replace: 'is not a member of cluster ${formed.clusterId} of node ${own.nodeId}: stop it',
       },
     ],
   },

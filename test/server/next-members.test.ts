@@ -124,10 +124,12 @@ describe('a node that joins', () => {
     const joined = nextMembers(three, joining('n4', { replaces: 'n2' }), around()) as ClusterMembers;
     expect(refusalOf(joined, joining('n4', { replaces: 'n2' }))).toBe('no change');
     for (const other of [{}, { replaces: 'n3' }, { isLearner: true }]) {
-      expect(refusalOf(joined, joining('n4', other))).toMatch(/^CONFLICT: .* already, with --replace n2:/);
+      expect(refusalOf(joined, joining('n4', other))).toMatch(
+        /^CONFLICT: .* has already joined with --replace n2:/,
+      );
     }
     const learns = nextMembers(three, joining('n4', { isLearner: true }), around()) as ClusterMembers;
-    expect(refusalOf(learns, joining('n4'))).toMatch(/^CONFLICT: .* already, with --learner:/);
+    expect(refusalOf(learns, joining('n4'))).toMatch(/^CONFLICT: .* has already joined with --learner:/);
     // What it has become since is no fault of its command.
     const votes = settled(nextMembers(joined, { kind: 'promote', nodeIds: ['n4'] }, around()));
     expect(refusalOf(votes, joining('n4', { replaces: 'n2' }))).toBe('no change');

@@ -297,7 +297,7 @@ describe('what is not in use', () => {
     for (const name of ['db-2', 'db-3']) bench.stores.contents.set(name, []);
     bench.world.disk.openSync('wal-2/0000000001.wal', { create: true });
     bench.world.disk.removeSync('current.json');
-    expect(() => bench.describe()).toThrow(/current\.json is missing from the data folder/);
+    expect(() => bench.describe()).toThrow(/current\.json is missing from the data directory/);
     expect([...bench.stores.contents.keys()].sort()).toEqual(['db', 'db-2', 'db-3']);
     expect(bench.world.disk.listSync('wal-2')).toEqual(['0000000001.wal']);
     // Earlier builds wrote it with the first change only.
