@@ -1,6 +1,6 @@
-// npm run bench:budget: where the processor time of a put and of a get goes, here and in earlier builds.
+// npm run bench:run -- budget: where the processor time of a put and of a get goes, here and in earlier builds.
 //
-//   npm run bench:budget -- [COMMIT or FOLDER of a built tree]... [--rounds 5] [--total 100000]
+//   npm run bench:run -- budget [COMMIT or FOLDER of a built tree]... [--rounds 5] [--total 100000]
 //
 // With 1,000 clients, in µs for each request: the client, the loop of the leader, that of a follower, and the
 // other threads of all three nodes (disk, LevelDB, compiler, collector). The builds are loaded in turns.

@@ -1,8 +1,8 @@
-// npm run bench:compare: what a change costs. Loads a cluster of an earlier commit and one of this tree in
+// npm run bench:run -- compare: what a change costs. Loads a cluster of an earlier commit and one of this tree in
 // turns, and says how their processor time per request compares, beside how the earlier commit compares with
 // itself: what is within that says nothing. And how the median time of a request compares.
 //
-//   npm run bench:compare -- [COMMIT] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
+//   npm run bench:run -- compare [COMMIT] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
 //
 // Without a commit only this tree is measured, and its workloads are compared with each other: beside
 // baseline.json, which holds what they were. `--keep` writes them there. Rates and times are never kept: they

@@ -1,6 +1,6 @@
 // What contention costs: a lock hand-over with few and with many callers, and a job with one and many workers.
 //
-//   npm run bench:contention -- [--callers 1000] [--workers 100] [--jobs 2000] [--clients 100]
+//   npm run bench:run -- contention [--callers 1000] [--workers 100] [--jobs 2000] [--clients 100]
 //
 // Each figure is measured with all callers on one client, and spread over `--clients` clients.
 

@@ -1,6 +1,6 @@
-// npm run bench:large: kvorum beside etcd with a million keys, on this machine.
+// npm run bench:run -- large: kvorum beside etcd with a million keys, on this machine.
 //
-//   npm run bench:large -- [--keys 1000000] [--rounds 3]
+//   npm run bench:run -- large [--keys 1000000] [--rounds 3]
 //
 // How fast 1,000 clients load them, and the memory of the largest node right after that. Then, one system
 // after the other: puts to any of the keys; the time from the start of one killed node, and of all, to a

@@ -1,4 +1,4 @@
-// Leases of `npm run bench:leases`, in a process of their own: grants them and keeps them alive. Talks with
+// Leases of `npm run bench:run -- leases`, in a process of their own: grants them and keeps them alive. Talks with
 // its parent: `ready` when it has all of them, the figures when it is asked for them.
 
 import { connect, type Lease } from '../../src/client/index.js';

@@ -1,6 +1,6 @@
-// npm run bench:leases: what leases and locks cost, on this machine.
+// npm run bench:run -- leases: what leases and locks cost, on this machine.
 //
-//   npm run bench:leases -- [locks] [line] [kept] [collections]
+//   npm run bench:run -- leases [locks] [line] [kept] [collections]
 //                           [--leases 10000] [--ttl 10] [--seconds 10] [--hold 300]
 //
 // locks: how long a lock and its release take, in puts, with a lease of its own and with one that is there.

@@ -1,6 +1,6 @@
-// npm run bench:mirror: how far a mirror is behind, between two clusters of three nodes on this machine.
+// npm run bench:run -- mirror: how far a mirror is behind, between two clusters of three nodes on this machine.
 //
-//   npm run bench:mirror -- [--rate 5000] [--seconds 20]
+//   npm run bench:run -- mirror [--rate 5000] [--seconds 20]
 //
 // Puts of 256 bytes go to the source at that rate. The lag of each lasts from its acknowledgement until a
 // watch of the target shows a record of the mirror that covers it. Ends with 1 unless the rate was reached

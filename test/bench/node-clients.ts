@@ -1,4 +1,4 @@
-// Systems of `npm run bench:peers` as a service in Node sees them: each through the client that its users
+// Systems of `npm run bench:run -- peers` as a service in Node sees them: each through the client that its users
 // take, from this process, as kvorum is. The clients are installed into a folder of their own the first time.
 
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';

@@ -1,6 +1,6 @@
-// npm run bench:operations: what a large cluster notices when it is operated, on this machine.
+// npm run bench:run -- operations: what a large cluster notices when it is operated, on this machine.
 //
-//   npm run bench:operations -- [join] [replace] [compact] [scrub] [backup] [--keys 1000000]
+//   npm run bench:run -- operations [join] [replace] [compact] [scrub] [backup] [--keys 1000000]
 //                               [--writers 64] [--seconds 10]
 //
 // join: how long a new node takes to have everything, and what puts do meanwhile. replace: the longest

@@ -1,7 +1,7 @@
-// npm run bench:peers: kvorum and another system in turn under the same loads on this machine, and how they
+// npm run bench:run -- peers: kvorum and another system in turn under the same loads on this machine, and how they
 // compare.
 //
-//   npm run bench:peers -- [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N] [--out
+//   npm run bench:run -- peers [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N] [--out
 // FOLDER]
 //
 // --beside: etcd (loaded by a program in Go), etcd3 (etcd through the npm client of that name), nats,

@@ -1,4 +1,4 @@
-// The picture of `npm run bench:peers`: for each workload kvorum's rate through its peer's, a dot for each
+// The picture of `npm run bench:run -- peers`: for each workload kvorum's rate through its peer's, a dot for each
 // pair and a line at their median, on a scale where twice and half are equally far from 1.
 
 import { rowName, type Row } from './ratios.js';

@@ -1,4 +1,4 @@
-// The figures of `npm run bench:peers`: ratios pair by pair, and their picture.
+// The figures of `npm run bench:run -- peers`: ratios pair by pair, and their picture.
 
 import { expect, test } from 'vitest';
 import { drawRatios } from './plot.js';

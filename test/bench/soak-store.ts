@@ -1,6 +1,6 @@
-// npm run soak:store: looks for stale reads from LevelDB (google/leveldb#320) on three real processes.
+// npm run bench:run -- soak-store: looks for stale reads from LevelDB (google/leveldb#320) on three real processes.
 //
-//   npm run soak:store -- [--seconds 600] [--keys 4000] [--key-bytes 3000] [--writers 32]
+//   npm run bench:run -- soak-store [--seconds 600] [--keys 4000] [--key-bytes 3000] [--writers 32]
 //
 // The cache is tiny, so reads reach LevelDB, and keys are long, so it compacts often. Backups and compactions
 // of history run all the time. In each round, writers overwrite and delete keys while a follower is killed and

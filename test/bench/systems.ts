@@ -1,4 +1,4 @@
-// Systems of `npm run bench:peers`: kvorum, and etcd as its own load generator sees it. Three processes each.
+// Systems of `npm run bench:run -- peers`: kvorum, and etcd as its own load generator sees it. Three processes each.
 
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
-// npm run bench:tls: what TLS costs, on this machine. It takes about three minutes.
+// npm run bench:run -- tls: what TLS costs, on this machine. It takes about three minutes.
 //
-//   npm run bench:tls -- [storm] [cost] [--connections 1000] [--turns 11] [--seconds 1]
+//   npm run bench:run -- tls [storm] [cost] [--connections 1000] [--turns 11] [--seconds 1]
 //
 // storm: so many new connections come to the leader at once, each for one get: when all are served, what the
 // puts of another client take meanwhile, and whether the leader stays. Then the same without puts, for the

@@ -1,4 +1,4 @@
-// npm run bench:turns: for how long the largest transaction holds a node's loop at a time. Its parts are run
+// npm run bench:run -- turns: for how long the largest transaction holds a node's loop at a time. Its parts are run
 // here one by one, as a node runs them, over a real store: beside other processes that could not be told from
 // waiting for a processor.
 

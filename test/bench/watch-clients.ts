@@ -1,4 +1,4 @@
-// Watches of `npm run bench:watches`, in a process of their own: opens them, counts what each is given, and
+// Watches of `npm run bench:run -- watches`, in a process of their own: opens them, counts what each is given, and
 // how long that was under way. Values begin with when they were written, by the monotonic clock of this
 // machine. Talks with its parent: `loaded`, which that answers when they are to begin; `ready` when all have;
 // the figures when it is asked for them.

@@ -1,6 +1,6 @@
-// npm run bench:watches: what watches cost and how fast they are, on this machine.
+// npm run bench:run -- watches: what watches cost and how fast they are, on this machine.
 //
-//   npm run bench:watches -- [distinct] [idle] [shared] [behind] [range] [--seconds 10] [--events 1000000]
+//   npm run bench:run -- watches [distinct] [idle] [shared] [behind] [range] [--seconds 10] [--events 1000000]
 //
 // distinct: 1,000 watches of a prefix each while 5,000 keys are written per second. idle: what 10,000 watches
 // take of memory, and of the rate of puts. shared: 1,000 watches of one prefix on 20 connections of two

@@ -1,4 +1,4 @@
-// What `npm run bench:peers` asks of the systems.
+// What `npm run bench:run -- peers` asks of the systems.
 
 import type { Workload } from '../../src/cli/bench/load.js';
 
