@@ -141,7 +141,7 @@ describe('a lease', () => {
         { put: 'b', value: '1' },
         { put: 'a', value: '1', lease },
       ];
-      expect((await errorOf(kv.batch(steps))).message).toMatch(`lease ${lease.id} has ended, or never was`);
+      expect((await errorOf(kv.batch(steps))).message).toMatch(`lease ${lease.id} not found`);
       await expect(kv.leaseKeys(lease)).rejects.toMatchObject(refused);
       expect(await kv.count()).toBe(0);
     }));

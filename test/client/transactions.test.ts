@@ -113,7 +113,7 @@ describe('txn', () => {
     const many = Array.from({ length: 12_001 }, (_, n) => ({ put: `k${n}`, value: '' }));
     for (const [count, words] of [
       [12_001, '12001 compares and steps, over the limit of 12000'],
-      [10_001, 'touches 10001 keys or more; its limits are 10000 keys'],
+      [10_001, 'touches 10001 keys or more; the limits are 10000 keys'],
     ] as const) {
       const error = await codeOf(() => kv.batch(many.slice(0, count)));
       expect(error).toMatchObject({ code: 'TOO_LARGE', outcome: 'none' });

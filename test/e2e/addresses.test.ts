@@ -145,7 +145,7 @@ test('a node that was not told names the member that has moved, with both addres
   third.address = local(ports[3] ?? 0);
   cluster.write();
   await cluster.start(third);
-  const words = `node n3 is not reached at ${before}, and speaks from 127.0.0.1`;
+  const words = `node n3 is unreachable at ${before}, but connects from 127.0.0.1`;
   const troubleOf = async (): Promise<string> =>
     (await client.status()).nodes.find(({ id }) => id === 'n1')?.trouble ?? '';
   await until(async () => (await troubleOf()).includes(words), words, troubleOf);

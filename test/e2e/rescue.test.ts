@@ -106,7 +106,10 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   const [file, first] = [join(temporary, 'cluster.json'), cluster.nodes[0]?.dataDirectory ?? ''];
   writeFileSync(file, JSON.stringify({ members: [{ id: 'n1', address: '127.0.0.1:1' }] }));
   const over = await runCommand(['start', '--cluster', file, '--data-dir', first, '--restore', file]);
-  expect([over.code, over.stderr]).toEqual([2, expect.stringContaining('that of a member') as string]);
+  expect([over.code, over.stderr]).toEqual([
+    2,
+    expect.stringContaining('already belongs to a cluster member') as string,
+  ]);
 
   const { stdout } = await runCommand(['backup', 'verify', '--json', ...names], { cwd });
   const [best, ...others] = stdout

@@ -146,7 +146,7 @@ test('a cluster whose machines are all gone begins again with its backup', async
   for (const { child } of nodes) child.kill('SIGTERM');
   for (const { result } of nodes) expect((await result).code).toBe(0);
   const again = await runCommand(first, { cwd });
-  expect(again.stderr).toContain('the data folder is that of a member of a cluster already');
+  expect(again.stderr).toContain('the data directory already belongs to a cluster member');
   const restarted = startCommand(first.slice(0, -2), { cwd });
   await untilSays(restarted, /listens on/);
   restarted.child.kill('SIGTERM');

@@ -370,7 +370,7 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'server/peers/peers.ts',
-        find: "this.close(older.link, 'replaced by a newer link of the same node');",
+        find: "this.close(older.link, 'replaced by a newer link from the same node');",
         replace: 'void older;',
       },
     ],

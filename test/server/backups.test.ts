@@ -159,12 +159,12 @@ describe('a backup that a node gives', () => {
   test('is broken off when the replica ends, and others find its place when it is closed', () => {
     const world = new World();
     const readers = [world.open(), world.open()];
-    expect(() => world.open()).toThrow(/gives 2 backups already/);
+    expect(() => world.open()).toThrow(/already serving 2 backups/);
     readers[0]?.source?.close();
     const last = world.open();
     world.backups.halt();
     expect([readers[1]?.ending, last.ending]).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
     readers[1]?.source?.close();
-    expect(() => world.open()).toThrow(/begin the backup again/);
+    expect(() => world.open()).toThrow(/restart the backup/);
   });
 });

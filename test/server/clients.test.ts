@@ -217,7 +217,9 @@ describe('a connection', () => {
     world.connect(1);
     world.clients.accept(2);
     world.time.run(60_000);
-    expect([...world.closed]).toEqual([[2, 'TIMEOUT: no hello came in time']]);
+    expect([...world.closed]).toEqual([
+      [2, 'TIMEOUT: the client sent no hello before the handshake timeout'],
+    ]);
   });
 });
 
@@ -260,7 +262,7 @@ describe('when there is no place for a client that comes', () => {
       world.clients.accept(link);
       world.say(link, clientHello);
     }
-    const idle = 'OVERLOADED: others wanted the place of this idle connection';
+    const idle = 'OVERLOADED: this idle connection was closed to free a slot for a new client';
     expect([...world.closed].slice(1)).toEqual([
       [4, idle],
       [5, idle],

@@ -99,7 +99,9 @@ describe('a raise', () => {
     const bench = new Bench();
     bench.ask(2);
     bench.ask(3);
-    expect(bench.take()).toEqual([expect.stringMatching(/^UNAVAILABLE none: another raise .* wait for it$/)]);
+    expect(bench.take()).toEqual([
+      expect.stringMatching(/^UNAVAILABLE none: another format upgrade .* wait for it to finish$/),
+    ]);
     expect(bench.proposed).toHaveLength(1);
     bench.raise.applied(40, 7);
     bench.ask(3);
@@ -110,7 +112,7 @@ describe('a raise', () => {
     const bench = new Bench();
     bench.ask(2);
     bench.raise.applied(40, 8);
-    expect(bench.take()).toEqual([expect.stringMatching(/^NOT_LEADER none: .*lost its place/)]);
+    expect(bench.take()).toEqual([expect.stringMatching(/^NOT_LEADER none: .*the leader changed/)]);
     bench.ask(2);
     bench.raise.leadershipEnded();
     bench.raise.leadershipEnded();
@@ -140,15 +142,15 @@ describe('a raise', () => {
   const refused: [name: string, words: RegExp, (bench: Bench) => void, level: number][] = [
     [
       'on a follower',
-      /^NOT_LEADER none: node n1 does not lead; node n1 leads$/,
+      /^NOT_LEADER none: node n1 is not the leader; the leader is node n1$/,
       (bench) => (bench.raft.role = 'follower'),
       2,
     ],
     ['while leadership is handed over', /^NOT_LEADER none/, (bench) => (bench.raft.isTransferring = true), 2],
-    ['to a lower one', /asked for was 1: there is no way down$/, (bench) => (bench.state.formatLevel = 2), 1],
+    ['to a lower one', /cannot downgrade .* level 2 to 1$/, (bench) => (bench.state.formatLevel = 2), 1],
     [
       'above the own software',
-      /^UNSUPPORTED none: node n1, which leads, knows .* up to 3, asked for was 4: upgrade/,
+      /^UNSUPPORTED none: cannot upgrade to format level 4: the leader, node n1, .* up to 3; upgrade/,
       () => undefined,
       4,
     ],
@@ -160,7 +162,7 @@ describe('a raise', () => {
     ],
     [
       'while a member is too old, also if another one is missing',
-      /^UNSUPPORTED none: format level 3 is not known to n2 \(up to 2\): upgrade the software/,
+      /^UNSUPPORTED none: format level 3 is not supported by n2 \(up to 2\): upgrade the software/,
       (bench) => void bench.known.set('n2', 2).delete('n3'),
       3,
     ],
@@ -210,7 +212,7 @@ describe('a command of a higher level', () => {
     const error = refuseByLevel(given, 1, true, ahead);
     expect(error).toMatchObject({ code: 'UNSUPPORTED', outcome: 'none' });
     expect(error?.message).toBe(
-      'the format level of the cluster does not know the operation put yet: ' +
+      "the cluster's format level does not support the operation put yet: " +
         'run kvorum upgrade once every member runs the newer version',
     );
   });
@@ -221,8 +223,7 @@ describe('a command of a higher level', () => {
     const error = refuseByLevel(given, 1, false, ahead);
     expect(error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none', retryable: true });
     expect(error?.message).toBe(
-      'the operation put needs format level 2, and the newest level is not known yet: ' +
-        'the leader is new; try again',
+      'the operation put needs format level 2, and the new leader has not confirmed the format level yet; retry',
     );
   });
 

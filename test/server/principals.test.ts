@@ -108,10 +108,12 @@ describe('a write that is denied', () => {
   test('for a lease names it, and has no effect', () => {
     const none = { kind: 'error', code: 'DENIED', outcome: 'none' };
     for (const operation of [underLease, { kind: 'revokeLease', leaseId: 5 } as const]) {
-      const message = expect.stringContaining('lease 5, or the session, belongs to somebody else') as string;
+      const message = expect.stringContaining(
+        'lease 5, or the session, belongs to another client identity',
+      ) as string;
       expect(answerTo(operation)).toMatchObject({ ...none, message });
     }
-    const message = expect.stringMatching(/^lease 5 belongs to somebody else/) as string;
+    const message = expect.stringMatching(/^lease 5 belongs to another client identity/) as string;
     const refused = { count: 1, path: '\x01' };
     expect(answerTo(transaction as ClientOperation, refused)).toMatchObject({ ...none, message });
   });
@@ -158,7 +160,7 @@ describe('leases', () => {
     expect(keysOf(1_500, ada)).toEqual([{ key: 'k' }]);
     expect(keysOf(1_000, bob)).toEqual([{ key: 'k' }]);
     for (const principal of [bob, anonymous]) {
-      expect(() => keysOf(1_500, principal)).toThrow('lease 1500 belongs to somebody else');
+      expect(() => keysOf(1_500, principal)).toThrow('lease 1500 belongs to another client identity');
     }
   });
 });

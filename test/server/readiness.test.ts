@@ -102,7 +102,7 @@ describe('a node is not ready', () => {
     behind.ask();
     behind.confirm(12);
     behind.pass(windowMs);
-    expect(behind.told[0]).toMatch(/has applied 5, a read now needs 12/);
+    expect(behind.told[0]).toMatch(/has applied index 5, but a read now needs 12/);
   });
 
   test('far behind what it knows to be committed, fresh round or not', () => {

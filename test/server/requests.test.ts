@@ -120,7 +120,7 @@ describe('an answer that cannot be made', () => {
     requests.answerWrite(writeOf(b, 1, 'whole'), conflict);
     expect(a.answers).toMatchObject([{ kind: 'error', requestId: 1, code: 'INTERNAL', outcome: 'unknown' }]);
     const [answer] = a.answers;
-    expect(answer?.kind === 'error' && answer.message).toMatch(/cannot be made: no such thing/);
+    expect(answer?.kind === 'error' && answer.message).toMatch(/cannot be built: no such thing/);
     expect(b.answers).toMatchObject([{ kind: 'written', code: 'CONFLICT', revision: 3 }]);
     expect(damaged).toEqual([]);
   });

@@ -49,7 +49,7 @@ test.each(['wal', 'wal-2'])('a folder that has lost its cluster.json keeps its s
   const own = { nodeId: 'n10', dataDirectory, restore: Readable.from([]) };
   await expect(startServer({ ...own, cluster, logLevel: 'silent' })).rejects.toMatchObject({
     code: 'CONFIG',
-    message: expect.stringContaining('holds what a member has stored') as string,
+    message: expect.stringContaining("holds a member's data") as string,
   });
   expect(existsSync(join(dataDirectory, 'db/000005.ldb'))).toBe(true);
 });

@@ -145,7 +145,7 @@ describe('a sending ends without success', () => {
       expect(stage.source.ended).toEqual([]);
       stage.run(200);
       expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-      expect(stage.source.lines.join()).toMatch(/nothing happened for 10000 ms/);
+      expect(stage.source.lines.join()).toMatch(/no progress for 10000 ms/);
       expect(stage.source.sender.pinnedIndex).toBeUndefined();
       expect(stage.source.sender.bytesHeld).toBe(0);
     }
@@ -419,7 +419,7 @@ describe('answers that no receiver gives end the sending with PROTOCOL', () => {
     stage.run(10);
     stage.cursor('n2');
     stage.run(50);
-    expect(() => act(stage)).toThrow(/node n2 answers a snapshot with/);
+    expect(() => act(stage)).toThrow(/node n2 sent an invalid snapshot response/);
     expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
     expect(stage.source.sender.bytesHeld).toBe(0);
   });
@@ -443,6 +443,6 @@ describe('answers that no receiver gives end the sending with PROTOCOL', () => {
     stage.answer('n2', 2, 'written');
     stage.run(50);
     expect(stage.chunks()).toEqual([1, 2, 3]);
-    expect(() => stage.answer('n2', 3, 'written')).toThrow(/PROTOCOL|answers a snapshot/);
+    expect(() => stage.answer('n2', 3, 'written')).toThrow(/PROTOCOL|invalid snapshot response/);
   });
 });

@@ -47,7 +47,9 @@ describe('the status', () => {
     statuses.ask(modest, 1);
     expect(greedy.answers.length).toBe(24_000 - 16);
     expect(greedy.answers[0]).toMatchObject({ kind: 'error', requestId: 16, code: 'OVERLOADED' });
-    expect(greedy.answers[0]?.kind === 'error' && greedy.answers[0].message).toMatch(/^16 requests .* wait/);
+    expect(greedy.answers[0]?.kind === 'error' && greedy.answers[0].message).toMatch(
+      /has 16 pending status requests/,
+    );
     statuses.flush();
     expect(made()).toBe(1);
     expect(kinds(greedy).filter((kind) => kind === 'status').length).toBe(16);

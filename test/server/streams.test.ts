@@ -486,7 +486,7 @@ describe('a stream that cannot be opened', () => {
         argument: text(''),
         creditBytes: 1,
       } as const;
-      const words = `this node has no streams of the topic "${topic}"`;
+      const words = `this node does not support the stream topic "${topic}"`;
       expect(endOf(world, open)).toEqual([i + 1, 'UNSUPPORTED', words]);
     }
     expect(world.closed.size).toBe(0);
@@ -544,7 +544,7 @@ describe('a stream that cannot be opened', () => {
       world.turns();
     }
     expect(world.held.sources).toHaveLength(3);
-    expect([...world.closed]).toEqual([[1, 'OVERLOADED: 6 streams wait for this client to read']]);
+    expect([...world.closed]).toEqual([[1, 'OVERLOADED: 6 streams are waiting for this client to read']]);
     expect(world.streams.count).toBe(0);
     held(world, 2, 1).put(1);
     world.turns();

@@ -51,12 +51,12 @@ describe('what is not well', () => {
     vigil.check();
     vigil.check();
     expect(kinds()).toEqual(['diskSlow']);
-    expect(vigil.trouble).toBe('a sync took 201 ms: the disk is slow, or the processor busy');
+    expect(vigil.trouble).toBe('a sync took 201 ms: the disk is slow, or the CPU is busy');
     state.diskBusySinceMs = state.now - 5_001;
     vigil.check();
     vigil.check();
     expect(kinds()).toEqual(['diskHung']);
-    expect(vigil.trouble).toMatch(/the disk hangs: a sync has taken 5001 ms/);
+    expect(vigil.trouble).toMatch(/the disk is hung: a sync has taken 5001 ms/);
     state.diskBusySinceMs = undefined;
     state.slowestSyncMs = 5;
     vigil.check();
@@ -71,7 +71,7 @@ describe('what is not well', () => {
     expect(events).toEqual([
       { kind: 'roundTripLong', peer: 'n2', roundTripMs: 334, electionTimeoutMsMin: 1_000 },
     ]);
-    expect(vigil.trouble).toMatch(/node n2 is far away/);
+    expect(vigil.trouble).toMatch(/high latency to node n2/);
   });
 
   test('a member that speaks to this node and is dialed in vain is named with both addresses', () => {
@@ -87,7 +87,7 @@ describe('what is not well', () => {
     expect([events, vigil.trouble]).toEqual([[], '']);
     pass(1);
     pass(60_000);
-    const words = 'node n2 is not reached at n2:1, and speaks from 10.0.0.7';
+    const words = 'node n2 is unreachable at n2:1, but connects from 10.0.0.7';
     expect(events).toEqual([{ kind: 'memberElsewhere', peer: 'n2', dialed: 'n2:1', from: '10.0.0.7' }]);
     expect(vigil.trouble).toBe(words);
     // The file was read again: it is dialed elsewhere, and soon reached.
@@ -114,7 +114,7 @@ describe('what is not well', () => {
       pass(100);
     }
     expect(events).toEqual([{ kind: 'memberElsewhere', peer: 'n2', dialed: 'n2:1', from: '10.0.0.7' }]);
-    expect(vigil.trouble).toContain('n2 is not reached');
+    expect(vigil.trouble).toContain('n2 is unreachable');
     pass(6_000);
     expect(vigil.trouble).toBe('');
   });
@@ -139,7 +139,7 @@ describe('what is not well', () => {
     expect(events).toEqual([]);
     state.now += 1;
     vigil.check();
-    const reasons = 'n2 refuses, the log here is behind its own, n3 is not connected';
+    const reasons = 'n2 rejects the vote (its log is more up to date), n3 is not connected';
     expect(events).toEqual([{ kind: 'noLeader', forMs: 2_000, reasons }]);
     expect(told).toEqual([reasons]);
     expect(vigil.trouble).toBe(`no leader: ${reasons}`);
@@ -149,7 +149,7 @@ describe('what is not well', () => {
     state.down.clear();
     state.diskBusySinceMs = state.now - 3_000;
     vigil.check();
-    expect(told[1]).toMatch(/^a sync of this node's disk has taken 3000 ms so far, n2 refuses/);
+    expect(told[1]).toMatch(/^a sync of this node's disk has taken 3000 ms so far, n2 rejects the vote/);
   });
 });
 

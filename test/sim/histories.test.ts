@@ -75,6 +75,6 @@ describe('a cluster whose disks have forgotten what was committed', () => {
     const { violations, coverage, trace } = runWith([0, 1], false);
     expect(coverage['stopped by another log']).toBeGreaterThan(0);
     expect(violations.map(({ id }) => id)).toEqual(['availability']);
-    expect(trace.join('\n')).toContain('its disk was set back to an earlier time');
+    expect(trace.join('\n')).toContain('its disk was rolled back');
   });
 });

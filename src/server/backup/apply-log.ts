@@ -27,8 +27,7 @@ export function applyLog(
   done: Done,
 ): void {
   if (log.baseIndex > stateMachine.appliedIndex) {
-    const fact = `the log begins after entry ${log.baseIndex}, the store`;
-    const message = `${fact} ends with ${stateMachine.appliedIndex}: what is between them is missing`;
+    const message = `the log begins after entry ${log.baseIndex}, but the store ends at ${stateMachine.appliedIndex}: the entries in between are missing`;
     done(new KvorumError('CORRUPT', message));
     return;
   }

@@ -26,7 +26,7 @@ type Writer = Pick<StoreWriter, 'hasten' | 'openView'>;
 const backupsMax = 2;
 /** Frames that may be buffered while the next page is read. */
 const aheadFrames = 2;
-const haltWords = 'the node is stopping, or replaces its data; begin the backup again';
+const haltWords = 'the node is stopping or replacing its data; restart the backup';
 
 export class Backups implements StreamTopic {
   private readonly context: BackupsContext;
@@ -55,7 +55,7 @@ export class Backups implements StreamTopic {
     const { currentOnly } = decodeBackupRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltWords);
     if (this.active.size >= backupsMax) {
-      const message = `this node gives ${backupsMax} backups already, its limit; ask another, or wait`;
+      const message = `this node is already serving ${backupsMax} backups, its limit; try another node, or wait`;
       throw new KvorumError('OVERLOADED', message, { details: { backupsMax } });
     }
     const name = this.clusterName ?? null;

@@ -59,7 +59,7 @@ export async function openBackupFile(path: string, signal: AbortSignal): Promise
   } catch (error) {
     await file.close();
     if (!KvorumError.is(error) || (error.code !== 'CORRUPT' && error.code !== 'FORMAT')) throw error;
-    const advice = error.code === 'CORRUPT' ? ': take another copy of it, or an earlier backup' : '';
+    const advice = error.code === 'CORRUPT' ? ': use another copy of it, or an earlier backup' : '';
     const message = `${path}: ${error.message}; nothing was changed${advice}`;
     throw new KvorumError(error.code, message, { details: error.details, cause: error });
   }
@@ -90,7 +90,7 @@ async function* piecesOf(
     const { bytesRead } = await file.read(buffer, 0, pieceBytes, isPipe ? null : at).catch(unreadable(path));
     // Check this before trusting the end of the file: Ctrl-C also kills the process that writes to a pipe.
     if (signal.aborted) {
-      throw new KvorumError('ABORTED', 'the restore was interrupted: the same command begins it anew');
+      throw new KvorumError('ABORTED', 'the restore was interrupted: run the same command to start it again');
     }
     if (bytesRead === 0) return;
     at += bytesRead;

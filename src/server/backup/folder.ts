@@ -180,7 +180,7 @@ class FolderCopy {
     const log = openReadOnlyWal({
       disk: this.disk,
       directory: this.current.log,
-      ...defined(this.member, 'whose folder it is'),
+      ...defined(this.member, "the data directory's member"),
       entropy: systemEntropy,
       segmentBytes: defaultNodeConfig.wal.segmentBytes,
       report: () => undefined,
@@ -218,7 +218,7 @@ function memberOf(disk: NodeDisk, dataDirectory: string): Member {
     return { nodeId: identity.nodeId, clusterId, earlierIds };
   }
   const what =
-    identity === undefined ? 'is no data folder of a node' : 'is of a node that was never a member';
+    identity === undefined ? "is not a node's data directory" : 'belongs to a node that was never a member';
   throw new KvorumError('CONFIG', `${dataDirectory} ${what}: there is nothing to save`);
 }
 

@@ -41,12 +41,9 @@ const idBytes = 16;
 export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nodeId: NodeId }[]): void {
   const [first] = members.map((member) => member.nodeId).sort();
   if (first === nodeId) return;
-  const fact = `only node ${first}, the smallest id of the cluster file, may restore a backup`;
-  const advice = `give the backup to ${first}, and start ${nodeId} empty and without --restore`;
-  const otherwise = `if there is no ${first} any more, take it out of the cluster file of every node`;
   throw new KvorumError(
     'CONFIG',
-    `${fact}, since two that did would be two clusters: ${advice}; ${otherwise}`,
+    `only node ${first}, the smallest id in the cluster file, may restore a backup, because two restores would create two clusters: restore it on ${first}, and start ${nodeId} empty and without --restore; if ${first} no longer exists, remove it from every node's cluster file`,
   );
 }
 
@@ -56,14 +53,15 @@ export function checkMayRestore(nodeId: NodeId, members: readonly { readonly nod
  */
 export function checkNoMember(disk: Disk): void {
   if (readFormationRecord(disk) !== undefined) {
-    const advice = 'give it an empty one; to start the node on what it has, leave out --restore';
-    throw new KvorumError('CONFIG', `the data folder is that of a member of a cluster already: ${advice}`);
-  }
-  if (readCurrent(disk) !== undefined || walExists(disk, firstCurrent.log)) {
-    const fact = 'the data folder holds what a member has stored, though its cluster.json is gone';
     throw new KvorumError(
       'CONFIG',
-      `${fact}: give it an empty one, and keep this one until it is not needed`,
+      'the data directory already belongs to a cluster member: restore into an empty directory, or omit --restore to start the node on its existing data',
+    );
+  }
+  if (readCurrent(disk) !== undefined || walExists(disk, firstCurrent.log)) {
+    throw new KvorumError(
+      'CONFIG',
+      "the data directory holds a member's data, although its cluster.json is missing: restore into an empty directory, and keep this one until it is no longer needed",
     );
   }
 }

@@ -97,7 +97,7 @@ class Restore {
     this.decoder.end();
     const { writer, header } = this;
     if (writer === undefined || header === undefined)
-      throw new KvorumError('INTERNAL', 'there was no header');
+      throw new KvorumError('INTERNAL', 'the backup has no header');
     if (writer.endLeases()) {
       this.write(() => this.attempt(() => this.end()));
       return;

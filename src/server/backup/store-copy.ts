@@ -20,7 +20,8 @@ export async function copyStore(from: string, to: string): Promise<void> {
     await copyFolder(from, to);
   } catch (cause) {
     const { message, code: errno } = cause as NodeJS.ErrnoException;
-    const advice = errno === 'ENOSPC' ? '; write the backup where there is room for a copy of the store' : '';
+    const advice =
+      errno === 'ENOSPC' ? '; write the backup to a disk with space for a copy of the store' : '';
     const details = { path: to, errno };
     throw new KvorumError('DISK', `cannot copy the store: ${message}${advice}`, { details, cause });
   }

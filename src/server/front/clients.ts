@@ -149,7 +149,8 @@ export class Clients {
     this.byLink.set(link, client);
     this.options.timers.set(greetingTimeoutMs, () => {
       if (client.isOutdated) this.disconnect(client, 'PROTOCOL', protocol2Refusal);
-      else if (!client.isGreeted) this.disconnect(client, 'TIMEOUT', 'no hello came in time');
+      else if (!client.isGreeted)
+        this.disconnect(client, 'TIMEOUT', 'the client sent no hello before the handshake timeout');
     });
   }
 
@@ -279,9 +280,7 @@ export class Clients {
       this.options.request(client, frame);
       return;
     }
-    const message =
-      `more than ${client.limits.requestsMax} requests wait on this connection; ` +
-      `send less at a time or raise limits.connectionRequestsMax`;
+    const message = `this connection has more than ${client.limits.requestsMax} pending requests; send fewer at a time or raise limits.connectionRequestsMax`;
     this.enqueue(client, errorAnswer(frame.requestId, 'OVERLOADED', message));
   }
 
@@ -314,7 +313,11 @@ export class Clients {
   private closeIdle(): boolean {
     for (let client = this.idle.pop(); client !== undefined; client = this.idle.pop()) {
       if (!this.isIdle(client)) continue;
-      this.disconnect(client, 'OVERLOADED', 'others wanted the place of this idle connection');
+      this.disconnect(
+        client,
+        'OVERLOADED',
+        'this idle connection was closed to free a slot for a new client',
+      );
       return true;
     }
     if (this.isLookingForIdle) return false;
@@ -361,7 +364,7 @@ export class Clients {
     if (client.isGone) return;
     for (const message of encodeServerMessages(frames)) {
       if (this.options.network.send(client.link, message)) continue;
-      this.disconnect(client, 'OVERLOADED', 'the connection takes no frame of a stream');
+      this.disconnect(client, 'OVERLOADED', 'the send buffer is too full for a stream frame');
       return;
     }
   }
@@ -372,7 +375,7 @@ export class Clients {
     if (frames.length === 0 || client.isGone) return;
     for (const message of this.encode(client, frames)) {
       if (this.options.network.send(client.link, message)) continue;
-      this.disconnect(client, 'OVERLOADED', 'the client reads its answers too slowly');
+      this.disconnect(client, 'OVERLOADED', 'the client reads its responses too slowly');
       return;
     }
   }
@@ -397,7 +400,7 @@ export class Clients {
         this.disconnect(client, code, `the frame ${frame.kind} cannot be encoded`);
         return [];
       }
-      const message = `the answer cannot be sent: ${reason}`;
+      const message = `cannot encode the response: ${reason}`;
       return encodeServerMessages([errorAnswer(frame.requestId, code, message, outcomeWithout(frame.kind))]);
     }
   }

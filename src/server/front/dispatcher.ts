@@ -31,7 +31,7 @@ export interface DispatcherOptions extends StreamsOptions {
   services(): DispatchTargets | undefined;
 }
 
-export const notRunningMessage = 'this node is not a running member now; ask another';
+export const notRunningMessage = 'this node is not a running member now; try another node';
 
 export class Dispatcher {
   private readonly options: DispatcherOptions;

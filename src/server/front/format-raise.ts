@@ -68,7 +68,9 @@ export class FormatRaise {
     if (index === expected && term === proposedIn) {
       this.confirm(caller, requestId);
     } else {
-      caller.answer(errorAnswer(requestId, 'NOT_LEADER', 'the raise lost its place to another leader'));
+      caller.answer(
+        errorAnswer(requestId, 'NOT_LEADER', 'the upgrade was not applied because the leader changed; retry'),
+      );
     }
   }
 
@@ -77,7 +79,8 @@ export class FormatRaise {
     if (this.pending === undefined) return;
     const { caller, requestId } = this.pending;
     this.pending = undefined;
-    const message = 'this node stopped leading before the raise was decided: kvorum status shows the levels';
+    const message =
+      'this node lost leadership before the upgrade was committed; check the format level with kvorum status';
     caller.answer(errorAnswer(requestId, 'NOT_LEADER', message, 'unknown'));
   }
 
@@ -88,20 +91,24 @@ export class FormatRaise {
   private check(level: number): void {
     const { nodeId, software, formatLevel, raft } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring) {
-      const who = raft.leaderId === undefined ? 'no leader is known' : `node ${raft.leaderId} leads`;
-      throw new KvorumError('NOT_LEADER', `node ${nodeId} does not lead; ${who}`);
+      const who = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;
+      throw new KvorumError('NOT_LEADER', `node ${nodeId} is not the leader; ${who}`);
     }
     if (level === formatLevel) return;
     if (level < formatLevel) {
-      const fact = `the cluster is at format level ${formatLevel}, asked for was ${level}`;
-      throw new KvorumError('UNSUPPORTED', `${fact}: there is no way down`);
+      throw new KvorumError(
+        'UNSUPPORTED',
+        `cannot downgrade the cluster from format level ${formatLevel} to ${level}`,
+      );
     }
     if (level > software.formatLevelMax) {
-      const fact = `node ${nodeId}, which leads, knows format levels up to ${software.formatLevelMax}`;
-      throw new KvorumError('UNSUPPORTED', `${fact}, asked for was ${level}: upgrade its software first`);
+      throw new KvorumError(
+        'UNSUPPORTED',
+        `cannot upgrade to format level ${level}: the leader, node ${nodeId}, supports levels up to ${software.formatLevelMax}; upgrade its software first`,
+      );
     }
     if (this.pending !== undefined) {
-      throw new KvorumError('UNAVAILABLE', 'another raise of the format level is under way: wait for it');
+      throw new KvorumError('UNAVAILABLE', 'another format upgrade is in progress; wait for it to finish');
     }
     this.checkMembers(level);
   }
@@ -118,12 +125,16 @@ export class FormatRaise {
       else if (known < level) tooOld.push(`${peer} (up to ${known})`);
     }
     if (tooOld.length > 0) {
-      const fact = `format level ${level} is not known to ${tooOld.join(', ')}`;
-      throw new KvorumError('UNSUPPORTED', `${fact}: upgrade the software of every member first`);
+      throw new KvorumError(
+        'UNSUPPORTED',
+        `format level ${level} is not supported by ${tooOld.join(', ')}: upgrade the software of every member first`,
+      );
     }
     if (missing.length > 0) {
-      const fact = `not connected to ${missing.join(', ')}: what their software knows cannot be told`;
-      throw new KvorumError('UNAVAILABLE', `${fact}; start them`);
+      throw new KvorumError(
+        'UNAVAILABLE',
+        `not connected to ${missing.join(', ')}: cannot check which format levels they support; start them`,
+      );
     }
   }
 
@@ -133,7 +144,7 @@ export class FormatRaise {
     const proposals = [{ kind: 'command' as const, payload }];
     const result = this.context.loop.step({ kind: 'propose', proposals })?.proposal;
     if (result?.accepted !== true) {
-      throw new KvorumError('OVERLOADED', 'the log of the leader takes nothing more now: try again');
+      throw new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry");
     }
     return { index: result.firstIndex, term: result.term };
   }

@@ -60,11 +60,11 @@ interface Line {
 
 // Shared instances: all reads of a connection may be rejected in one tick, and capturing a stack trace for
 // each would block the event loop.
-const gaveUp = new KvorumError('ABORTED', 'the client gave up');
-const notInTime = new KvorumError('TIMEOUT', 'the read was not done in time; ask for less at a time');
+const gaveUp = new KvorumError('ABORTED', 'the client cancelled the request');
+const notInTime = new KvorumError('TIMEOUT', 'the read did not finish in time; request less data at a time');
 const readTooSlowly = new KvorumError(
   'OVERLOADED',
-  'the client reads its answers too slowly: there was no room for this one in time; ask for less at a time',
+  'the client reads its responses too slowly: its send buffer stayed full until the deadline; request less data at a time',
 );
 
 export class HeavyReads {
@@ -97,7 +97,7 @@ export class HeavyReads {
     let line = this.lines.get(read.caller);
     if (this.waitingCount >= heavyWaitingMax) return refuseFull(read, heavyWaitingMax, 'on this node');
     if (line !== undefined && line.waiting.length >= callerHeavyWaitingMax) {
-      return refuseFull(read, callerHeavyWaitingMax, 'of this connection');
+      return refuseFull(read, callerHeavyWaitingMax, 'on this connection');
     }
     if (line === undefined) {
       line = { caller: read.caller, waiting: [], running: 0 };
@@ -267,6 +267,10 @@ function noRoom({ roomBytes }: Caller): KvorumError {
 }
 
 function refuseFull(read: HeavyRead, max: number, where: string): void {
-  const fact = `${max} reads of ranges, counts or large values wait ${where}`;
-  read.refuse(new KvorumError('OVERLOADED', `${fact}; send less at a time`));
+  read.refuse(
+    new KvorumError(
+      'OVERLOADED',
+      `${max} reads of ranges, counts or large values are queued ${where}; send fewer at a time`,
+    ),
+  );
 }

@@ -51,10 +51,13 @@ export function leaseKeysAnswer(
   if (found === undefined) return undefined;
   const [lease] = found;
   if (lease?.id !== leaseId) {
-    throw new KvorumError('LEASE_NOT_FOUND', `lease ${leaseId} has ended, or never was`);
+    throw new KvorumError(
+      'LEASE_NOT_FOUND',
+      `lease ${leaseId} not found (expired, revoked or never granted)`,
+    );
   }
   if (!isOpenTo(lease, principal)) {
-    throw new KvorumError('DENIED', `lease ${leaseId} belongs to somebody else`);
+    throw new KvorumError('DENIED', `lease ${leaseId} belongs to another client identity`);
   }
   const behind = [...lease.keys].filter((key) => key > after).sort((a, b) => (a < b ? -1 : 1));
   const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);

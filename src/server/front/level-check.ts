@@ -20,15 +20,19 @@ export function refuseByLevel(
   // The client was given a slot, so the level has been upgraded and this node is stale. That holds even with
   // `isNewest`: the node may have been deposed without noticing. `UNSUPPORTED` would fail the write for good.
   if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
-    const fact = `a session by slot needs format level ${commandLevels.sessionSlot}`;
-    return new KvorumError('UNAVAILABLE', `${fact}, and this node is still at ${formatLevel}; try again`);
+    return new KvorumError(
+      'UNAVAILABLE',
+      `session slots need format level ${commandLevels.sessionSlot}, but this node is still at level ${formatLevel}; retry`,
+    );
   }
   const part = newestPartOf(command, commandLevels);
   const needed = commandLevels[part];
   if (needed <= formatLevel) return undefined;
   if (isNewest) return unsupported(part);
-  const fact = `${wordsFor(part)} needs format level ${needed}, and the newest level is not known yet`;
-  return new KvorumError('UNAVAILABLE', `${fact}: the leader is new; try again`);
+  return new KvorumError(
+    'UNAVAILABLE',
+    `${wordsFor(part)} needs format level ${needed}, and the new leader has not confirmed the format level yet; retry`,
+  );
 }
 
 /**
@@ -43,17 +47,17 @@ export function refuseUnnamed(
   { commandLevels }: Software,
 ): KvorumError | undefined {
   if (isNewest || principal === anonymous || commandLevels.principal <= formatLevel) return undefined;
-  const fact = 'whether the cluster knows in whose name commands are sent is not known yet';
-  return new KvorumError('UNAVAILABLE', `${fact}: the leader is new; try again`);
+  return new KvorumError('UNAVAILABLE', 'the new leader has not confirmed the format level yet; retry');
 }
 
 /**
  * The error for a command that needs a format upgrade, whether it was detected before proposing or in apply.
  */
 export function unsupported(part: LevelledKind): KvorumError {
-  const fact = `the format level of the cluster does not know ${wordsFor(part)} yet`;
-  const advice = 'run kvorum upgrade once every member runs the newer version';
-  return new KvorumError('UNSUPPORTED', `${fact}: ${advice}`);
+  return new KvorumError(
+    'UNSUPPORTED',
+    `the cluster's format level does not support ${wordsFor(part)} yet: run kvorum upgrade once every member runs the newer version`,
+  );
 }
 
 const partWords: Readonly<Record<LaterPart, string>> = {

@@ -152,8 +152,7 @@ export class Reads {
 
   submit(caller: Caller, frame: ReadFrame): void {
     if (this.pending >= this.options.pendingReadsMax) {
-      const fact = `more than ${this.options.pendingReadsMax} reads wait on this node`;
-      const message = `${fact}; try again or ask another node`;
+      const message = `this node has more than ${this.options.pendingReadsMax} pending reads; retry or try another node`;
       caller.answer(failed(frame, 'OVERLOADED', message));
       return;
     }
@@ -221,7 +220,7 @@ export class Reads {
       for (const read of round.reads) {
         this.finish(
           read,
-          failed(read.frame, 'NOT_LEADER', 'no leader confirmed the read; ask the next leader'),
+          failed(read.frame, 'NOT_LEADER', 'no leader confirmed the read; retry once a leader is elected'),
         );
       }
     }
@@ -272,7 +271,7 @@ export class Reads {
 
   private refuseUnconfirmed(): void {
     for (const round of this.rounds.values()) {
-      const isEmpty = this.refuseLate(round, () => 'no leader has confirmed the read to this node in time');
+      const isEmpty = this.refuseLate(round, () => 'no leader confirmed the read in time');
       if (isEmpty) this.rounds.delete(round.requestId);
     }
   }
@@ -281,7 +280,7 @@ export class Reads {
     const { stateMachine } = this.options;
     this.waitingForIndex = this.waitingForIndex.filter(({ readIndex, round }) => {
       const fact = (): string =>
-        `this node has applied ${stateMachine.appliedIndex}, the read needs ${readIndex}`;
+        `this node has applied index ${stateMachine.appliedIndex}, but the read needs ${readIndex}`;
       return !this.refuseLate(round, fact);
     });
   }
@@ -293,7 +292,7 @@ export class Reads {
     if (late.length === 0) return false;
     round.reads = round.reads.filter(({ refuseAtMs }) => refuseAtMs > nowMs);
     for (const read of late) {
-      this.finish(read, failed(read.frame, 'UNAVAILABLE', `${fact()}; ask another node`));
+      this.finish(read, failed(read.frame, 'UNAVAILABLE', `${fact()}; try another node`));
     }
     return round.reads.length === 0;
   }
@@ -351,7 +350,7 @@ export class Reads {
   private execute(read: Read): void {
     const { frame, caller } = read;
     if (caller.isGone || caller.isCancelled(frame.requestId)) {
-      this.finish(read, failed(frame, 'ABORTED', 'the client gave up'));
+      this.finish(read, failed(frame, 'ABORTED', 'the client cancelled the request'));
       return;
     }
     if (frame.minRevision > this.options.stateMachine.revision) {
@@ -424,8 +423,7 @@ export class Reads {
     const { requestId, wallTimeMs } = frame;
     const revision = stateMachine.revisionAt(wallTimeMs);
     if (revision !== undefined) return { kind: 'dated', requestId, revision };
-    const fact = `what the newest revision was at ${new Date(wallTimeMs).toISOString()} is not known`;
-    const message = `${fact}: history is kept from revision ${stateMachine.compactedRevision} on`;
+    const message = `the revision at ${new Date(wallTimeMs).toISOString()} is unknown: history starts at revision ${stateMachine.compactedRevision}`;
     return failed(frame, 'COMPACTED', message);
   }
 
@@ -498,20 +496,32 @@ export class Reads {
   private awaitRevision(read: Read): void {
     if (this.options.clock.nowMs() >= read.refuseAtMs) {
       const { revision } = this.options.stateMachine;
-      const fact = `this node is at revision ${revision}, the read needs ${read.frame.minRevision}`;
-      this.finish(read, failed(read.frame, 'UNAVAILABLE', `${fact}; ask another node`));
+      this.finish(
+        read,
+        failed(
+          read.frame,
+          'UNAVAILABLE',
+          `this node is at revision ${revision}, but the read needs ${read.frame.minRevision}; try another node`,
+        ),
+      );
       return;
     }
     if (this.waitingForRevision.length >= revisionWaitersMax) {
-      const message = `more than ${revisionWaitersMax} reads wait for a revision on this node; ask another`;
+      const message = `more than ${revisionWaitersMax} reads are waiting for a revision on this node; try another node`;
       this.finish(read, failed(read.frame, 'OVERLOADED', message));
       return;
     }
     const { caller } = read;
     const ofCaller = this.revisionWaitersOf.get(caller) ?? 0;
     if (ofCaller >= callerRevisionWaitersMax) {
-      const fact = `more than ${callerRevisionWaitersMax} reads of this connection wait for a revision`;
-      this.finish(read, failed(read.frame, 'OVERLOADED', `${fact}; send less at a time or ask another node`));
+      this.finish(
+        read,
+        failed(
+          read.frame,
+          'OVERLOADED',
+          `more than ${callerRevisionWaitersMax} reads on this connection are waiting for a revision; send fewer at a time or try another node`,
+        ),
+      );
       return;
     }
     this.revisionWaitersOf.set(caller, ofCaller + 1);

@@ -106,7 +106,7 @@ export class RequestService {
       result?.reason === 'tooMuch'
         ? new KvorumError(
             'OVERLOADED',
-            'more bytes wait to be committed than raft.uncommittedBytesMax; send less at a time',
+            'uncommitted writes exceed raft.uncommittedBytesMax; send fewer at a time',
           )
         : this.replica.notLeader();
     this.proposals.drop(batches, (write) => this.requests.answerRefused(write, error));

@@ -129,7 +129,7 @@ export class Requests {
    */
   answerLostLeadership(write: PendingWrite, sent: boolean): void {
     const { caller, requestId } = write;
-    const message = 'this node stopped leading before the write was decided; the next leader knows';
+    const message = 'this node lost leadership before the write was committed; retry on the new leader';
     const outcome = sent ? 'unknown' : 'none';
     caller.answer(errorAnswer(requestId, 'NOT_LEADER', message, outcome));
   }
@@ -151,8 +151,13 @@ export class Requests {
       this.raises = 0;
     }
     if (this.raises >= secondRaisesMax) {
-      const fact = `more than ${secondRaisesMax} raises of the format level were asked for in a second`;
-      caller.answer(errorAnswer(frame.requestId, 'OVERLOADED', `${fact}; one is enough, try again`));
+      caller.answer(
+        errorAnswer(
+          frame.requestId,
+          'OVERLOADED',
+          `more than ${secondRaisesMax} format upgrade requests in one second; retry later`,
+        ),
+      );
       return;
     }
     this.raises++;
@@ -163,8 +168,8 @@ export class Requests {
     try {
       const command = decodeClientCommand(frame.command);
       checkSense(command.operation);
-      const refusal = this.options.refuseWrite(command, caller);
-      if (refusal !== undefined) throw refusal;
+      const rejection = this.options.refuseWrite(command, caller);
+      if (rejection !== undefined) throw rejection;
       const { session } = command;
       if (session.sequence === 1 && !isBySlot(session))
         this.options.openings.claim(caller, session.sessionId);
@@ -174,7 +179,7 @@ export class Requests {
       ) {
         throw new KvorumError(
           'OVERLOADED',
-          'more writes wait on this node than its limits allow; send less at a time',
+          'this node has reached its limit of pending writes; send fewer at a time',
         );
       }
       if (first) this.options.wake();
@@ -188,7 +193,11 @@ export class Requests {
   private answerTo(write: PendingWrite, result: CommandResult | undefined): AnswerFrame | undefined {
     const { requestId } = write;
     if (result === undefined) {
-      return errorAnswer(requestId, 'NOT_LEADER', 'the write lost its place to another leader');
+      return errorAnswer(
+        requestId,
+        'NOT_LEADER',
+        'the write was not applied because the leader changed; retry',
+      );
     }
     try {
       return this.withSlot(write, this.verdictOn(write, result));
@@ -215,7 +224,7 @@ export class Requests {
   private unanswerable(requestId: number, error: unknown): ErrorAnswer {
     if (KvorumError.is(error) && isDamage(error)) this.options.damaged(error);
     const reason = error instanceof Error ? error.message : String(error);
-    const message = `the write was decided, and its answer cannot be made: ${reason}`;
+    const message = `the write was committed, but its response cannot be built: ${reason}`;
     return errorAnswer(requestId, KvorumError.is(error) ? error.code : 'INTERNAL', message, 'unknown');
   }
 
@@ -237,7 +246,13 @@ export class Requests {
         caller.answer({ kind: 'written', requestId, code, revision, count, current: record });
       } else if (KvorumError.is(error) && !isDamage(error)) {
         // The write was not executed and never will be. A retry gets the conflict response.
-        caller.answer(errorAnswer(requestId, 'OVERLOADED', `a conflict: ${error.message}`));
+        caller.answer(
+          errorAnswer(
+            requestId,
+            'OVERLOADED',
+            `the write conflicted, and the current value could not be returned: ${error.message}`,
+          ),
+        );
       } else {
         caller.answer(this.unanswerable(requestId, error));
       }
@@ -272,7 +287,7 @@ export class Requests {
       let given = answer;
       if (error !== undefined) {
         // The transaction was applied. A retry with the same session header gets its response.
-        const message = `the transaction was done, and its answer has to wait: ${error.message}`;
+        const message = `the transaction was applied, but its results could not be returned: ${error.message}`;
         const canWait = KvorumError.is(error) && !isDamage(error);
         given = canWait
           ? errorAnswer(requestId, 'OVERLOADED', message, 'unknown')
@@ -294,8 +309,11 @@ export class Requests {
         return { kind: 'written', requestId, code, revision, count, current: undefined };
       case 'CONFLICT':
         if (command.operation.kind === 'compact') {
-          const message = `revision ${command.operation.revision} is above the newest one, ${revision}`;
-          return errorAnswer(requestId, 'FUTURE_REVISION', `${message}: nothing was compacted`);
+          return errorAnswer(
+            requestId,
+            'FUTURE_REVISION',
+            `revision ${command.operation.revision} is above the latest revision, ${revision}; nothing was compacted`,
+          );
         }
         return this.conflictAnswer(write, result);
       case 'TOO_LARGE':
@@ -310,20 +328,17 @@ export class Requests {
       case 'DENIED':
         return denied(requestId, command.operation, result);
       case 'SESSION_LIMIT': {
-        const message =
-          `the cluster holds ${kvLimits.sessionsMax} sessions or ${kvLimits.sessionTableBytesMax} bytes of ` +
-          `them, or this one ${kvLimits.sessionWindow} open writes; use one client for many calls, and ` +
-          'close clients that are not used';
+        const message = `session limit reached (${kvLimits.sessionsMax} sessions or ${kvLimits.sessionTableBytesMax} bytes per cluster, ${kvLimits.sessionWindow} open writes per session); reuse one client for many calls, and close unused clients`;
         return errorAnswer(requestId, code, message);
       }
       case 'SESSION_EXPIRED':
         return errorAnswer(
           requestId,
           code,
-          'the session is unknown or has expired; the write was not run now',
+          'the session is unknown or has expired; this attempt of the write was not executed',
         );
       case 'STALE':
-        return errorAnswer(requestId, code, 'the client has acknowledged this write already');
+        return errorAnswer(requestId, code, 'the client has already acknowledged this write');
       case 'UNSUPPORTED':
         return errorAnswer(requestId, code, unsupported(newestPartOf(command)).message);
       default:
@@ -344,13 +359,10 @@ function checkSense(operation: ClientOperation): void {
 
 function tooLarge({ operation }: ClientCommand, count: number): string {
   const { commandKeysMax, commandBytesMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
-  const keys = `${commandKeysMax} keys and ${commandBytesMax} bytes of keys`;
   if (operation.kind !== 'transaction') {
-    return `the command touches ${count} keys or more, the limit is ${keys}; delete in smaller ranges`;
+    return `the command touches ${count} keys or more; the limit is ${commandKeysMax} keys and ${commandBytesMax} bytes of keys; delete in smaller ranges`;
   }
-  const uses = `${transactionKeyUsesMax} uses of keys`;
-  const read = `${commandKeysMax} entries and ${transactionReadBytesMax} bytes that it reads`;
-  return `the transaction touches ${count} keys or more; its limits are ${keys}, ${uses}, and ${read}; do it in parts`;
+  return `the transaction touches ${count} keys or more; the limits are ${commandKeysMax} keys, ${commandBytesMax} bytes of keys, ${transactionKeyUsesMax} key accesses, and ${commandKeysMax} entries and ${transactionReadBytesMax} bytes read; split it into smaller transactions`;
 }
 
 /** The lease that caused the operation to be rejected. */
@@ -368,11 +380,15 @@ function denied(requestId: number, operation: ClientOperation, result: CommandRe
   const usesLease =
     operation.kind === 'revokeLease' || (operation.kind === 'put' && operation.leaseId !== undefined);
   if (!isPlanned && !usesLease) {
-    const fact = 'the session belongs to somebody else; the write was not run now';
-    return errorAnswer(requestId, 'DENIED', fact, 'unknown');
+    return errorAnswer(
+      requestId,
+      'DENIED',
+      'the session belongs to another client identity; this attempt of the write was not executed',
+      'unknown',
+    );
   }
   const what = `lease ${leaseOf(operation, result)}${isPlanned ? '' : ', or the session,'}`;
-  return errorAnswer(requestId, 'DENIED', `${what} belongs to somebody else; nothing was changed`);
+  return errorAnswer(requestId, 'DENIED', `${what} belongs to another client identity; nothing was changed`);
 }
 
 /** The error message for `LEASE_NOT_FOUND` or `LEASE_LIMIT`. */
@@ -383,21 +399,18 @@ function leaseRefusal(
 ): string {
   const id = leaseOf(operation, result);
   if (code === 'LEASE_NOT_FOUND') {
-    return `lease ${id} has ended, or never was; nothing was changed`;
+    return `lease ${id} not found (expired, revoked or never granted); nothing was changed`;
   }
   const { leasesMax, leaseTableBytesMax, leaseKeysMax, leaseKeyBytesMax } = kvLimits;
-  const inAll = `${leaseTableBytesMax} bytes of leases with their keys`;
   if (operation.kind === 'grantLease') {
-    return `the cluster holds ${leasesMax} leases, or ${inAll}; use one lease for many keys`;
+    return `the cluster has reached its limit of ${leasesMax} leases or ${leaseTableBytesMax} bytes of leases and their keys; use one lease for many keys`;
   }
-  const own = `lease ${id} has ${leaseKeysMax} keys, or ${leaseKeyBytesMax} bytes of them`;
-  return `${own}, or the cluster ${inAll}; nothing was changed`;
+  return `lease ${id} has reached its limit of ${leaseKeysMax} keys or ${leaseKeyBytesMax} bytes of keys, or the cluster its limit of ${leaseTableBytesMax} bytes of leases and their keys; nothing was changed`;
 }
 
 function guardFailed({ guard }: ClientCommand): string {
   const name = JSON.stringify(guard?.key.slice(0, 100));
-  const fact = `the lock that guards the write is lost: its key ${name} is not the one that was created at`;
-  return `${fact} revision ${guard?.createRevision} any more; nothing was changed`;
+  return `the lock that guards the write is lost: the key ${name} created at revision ${guard?.createRevision} no longer exists; nothing was changed`;
 }
 
 /** The error message for a transaction step that cannot be executed. */
@@ -407,11 +420,11 @@ function impossible(operation: ClientOperation, { count, path = '' }: CommandRes
     const name = JSON.stringify(step.key.slice(0, 100));
     const rule =
       step.how === 'append'
-        ? `its value would have more than ${kvLimits.valueBytesMax} bytes`
-        : 'its value is no integer of up to 18 digits, or would not be one';
-    return `the ${step.how} of the key ${name} cannot be done: ${rule}; nothing was changed`;
+        ? `its value would exceed ${kvLimits.valueBytesMax} bytes`
+        : 'its value and the result must be integers of up to 18 digits';
+    return `cannot apply ${step.how} to the key ${name}: ${rule}; nothing was changed`;
   }
-  return 'a key that was to be made exists already, written by hand; nothing was changed';
+  return 'the generated sequential key already exists because it was written directly; nothing was changed';
 }
 
 function refusal(requestId: number, { code, message, outcome }: KvorumError): ErrorAnswer {

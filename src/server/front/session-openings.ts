@@ -45,14 +45,17 @@ export class SessionOpenings {
     if (own.has(sessionId)) return;
     const seconds = kvLimits.sessionLifeMs / 1_000;
     if (own.size >= connectionOpeningsMax) {
-      const fact = `this connection has opened ${connectionOpeningsMax} sessions within ${seconds} s`;
-      throw new KvorumError('OVERLOADED', `${fact}; one is enough for any number of writes`);
+      throw new KvorumError(
+        'OVERLOADED',
+        `this connection has opened ${connectionOpeningsMax} sessions within ${seconds} s; reuse one session for all writes`,
+      );
     }
     const ofAddress = this.ofAddress.get(address) ?? 0;
     if (address !== '' && ofAddress >= this.addressMax) {
-      const fact = `${address} has opened ${this.addressMax} sessions within ${seconds} s`;
-      const advice = 'use one client for many calls, or raise limits.addressClientsPercent';
-      throw new KvorumError('OVERLOADED', `${fact}; ${advice}`);
+      throw new KvorumError(
+        'OVERLOADED',
+        `${address} has opened ${this.addressMax} sessions within ${seconds} s; use one client for many calls, or raise limits.addressClientsPercent`,
+      );
     }
     this.ofConnection.set(caller, own.add(sessionId));
     if (address !== '') this.ofAddress.set(address, ofAddress + 1);

@@ -34,8 +34,13 @@ export class Statuses {
   ask(caller: Caller, requestId: number): void {
     const count = this.countOf.get(caller) ?? 0;
     if (count >= callerStatusesMax) {
-      const fact = `${callerStatusesMax} requests for the status wait on this connection`;
-      caller.answer(errorAnswer(requestId, 'OVERLOADED', `${fact}; ask again when they are answered`));
+      caller.answer(
+        errorAnswer(
+          requestId,
+          'OVERLOADED',
+          `this connection has ${callerStatusesMax} pending status requests; retry when they have completed`,
+        ),
+      );
       return;
     }
     this.countOf.set(caller, count + 1);

@@ -153,13 +153,18 @@ export class Streams {
     const reader = this.readers.get(caller) ?? new Reader(caller);
     const { requestId } = frame;
     if (requestId <= reader.lastId) {
-      const rule = `the numbers of streams ascend, and the last one was ${reader.lastId}`;
-      throw new KvorumError('PROTOCOL', `stream ${requestId} cannot be opened: ${rule}`);
+      throw new KvorumError(
+        'PROTOCOL',
+        `stream ${requestId} cannot be opened: stream ids must ascend, and the last one was ${reader.lastId}`,
+      );
     }
     // Streams over the limit stay until their error is sent. Disconnect a client that does not read even
     // those.
     if (reader.streams.size >= 2 * caller.limits.streamsMax) {
-      throw new KvorumError('OVERLOADED', `${reader.streams.size} streams wait for this client to read`);
+      throw new KvorumError(
+        'OVERLOADED',
+        `${reader.streams.size} streams are waiting for this client to read`,
+      );
     }
     // Closed streams leave the queue only when it is served, which never happens while the client does not
     // read.
@@ -179,8 +184,10 @@ export class Streams {
     if (stream === undefined) return;
     const creditBytes = stream.creditBytes + bytes;
     if (creditBytes > wireLimits.streamCreditBytesMax) {
-      const fact = `stream ${requestId} would have a credit of ${creditBytes} bytes`;
-      throw new KvorumError('PROTOCOL', `${fact}, the limit is ${wireLimits.streamCreditBytesMax}`);
+      throw new KvorumError(
+        'PROTOCOL',
+        `stream ${requestId} would have a credit of ${creditBytes} bytes, the limit is ${wireLimits.streamCreditBytesMax}`,
+      );
     }
     stream.creditBytes = creditBytes;
     this.changed(stream);
@@ -292,8 +299,9 @@ export class Streams {
       stream.isDry = false;
       const { length } = payload;
       if (length >= 1 && length <= wireLimits.streamPayloadBytesMax) return payload;
-      const rule = `a frame has 1 to ${wireLimits.streamPayloadBytesMax} bytes`;
-      throw new Error(`the topic ${stream.topic} gave a frame of ${length} bytes; ${rule}`);
+      throw new Error(
+        `the topic ${stream.topic} produced a frame of ${length} bytes; a frame must have 1 to ${wireLimits.streamPayloadBytesMax} bytes`,
+      );
     } catch (error) {
       this.fail(stream, error);
       return undefined;
@@ -321,16 +329,23 @@ export class Streams {
     const { topics, streamsMax } = this.options;
     const topic = Object.hasOwn(topics, name) ? topics[name] : undefined;
     if (topic === undefined) {
-      throw new KvorumError('UNSUPPORTED', `this node has no streams of the topic ${JSON.stringify(name)}`);
+      throw new KvorumError(
+        'UNSUPPORTED',
+        `this node does not support the stream topic ${JSON.stringify(name)}`,
+      );
     }
     const { streamsMax: callerStreamsMax } = reader.caller.limits;
     if (reader.openCount >= callerStreamsMax) {
-      const fact = `${callerStreamsMax} streams are open on this connection`;
-      throw new KvorumError('OVERLOADED', `${fact}; close some or raise limits.connectionStreamsMax`);
+      throw new KvorumError(
+        'OVERLOADED',
+        `${callerStreamsMax} streams are open on this connection; close some or raise limits.connectionStreamsMax`,
+      );
     }
     if (this.openCount >= streamsMax) {
-      const fact = `${streamsMax} streams are open on this node`;
-      throw new KvorumError('OVERLOADED', `${fact}; ask another node or raise limits.streamsMax`);
+      throw new KvorumError(
+        'OVERLOADED',
+        `${streamsMax} streams are open on this node; try another node or raise limits.streamsMax`,
+      );
     }
     return topic;
   }

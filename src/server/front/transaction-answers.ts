@@ -73,14 +73,14 @@ export class TransactionAnswers {
     const { requestId } = asked;
     const newest = this.options.stateMachine.revision;
     if (frame.revision > newest) {
-      const message = `revision ${frame.revision} is above the newest one, ${newest}`;
+      const message = `revision ${frame.revision} is above the latest revision, ${newest}`;
       give(new KvorumError('FUTURE_REVISION', message), undefined);
       return;
     }
     const operation = decodeTransaction(frame.transaction);
     for (const { kind } of allSteps(operation)) {
       if (kind === 'get' || kind === 'range') continue;
-      throw new KvorumError('INVALID_ARGUMENT', `a transaction that only reads has no ${kind}`);
+      throw new KvorumError('INVALID_ARGUMENT', `a read-only transaction cannot contain a ${kind} step`);
     }
     const begin = (): void => {
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;

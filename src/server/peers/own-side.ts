@@ -70,7 +70,7 @@ export function firstProof({ secret }: MemberSide, greeting: Greeting): Uint8Arr
 export function checkFirstProof({ secret }: MemberSide, greeting: Greeting): void {
   const { proof, nodeId } = greeting.acceptor;
   if (proof !== undefined && secret.isProof(proof, proofInput('acceptor', greeting, undefined))) return;
-  throw unproven(`who answers at the address of node ${nodeId}`);
+  throw unproven(`the process at the address of node ${nodeId}`);
 }
 
 /** This node's claim, authenticated for one side of the handshake. */
@@ -86,7 +86,7 @@ export function checkProof(
   claim: PeerProof,
 ): void {
   if (secret.isProof(claim.proof, proofInput(side, greeting, claim))) return;
-  throw unproven(`who came in the name of node ${greeting[side].nodeId}`);
+  throw unproven(`the peer that claims to be node ${greeting[side].nodeId}`);
 }
 
 /** Combines a peer's hello and its authenticated claim. */
@@ -98,10 +98,9 @@ export function provedPeer({ nodeId, formatLevelMax }: PeerHello, claim: PeerPro
 }
 
 function unproven(who: string): KvorumError {
-  const fact = `${who} does not prove that it is a member of this cluster`;
   return new KvorumError(
     'IDENTITY',
-    `${fact}: check the addresses in the cluster files, and who can reach them`,
+    `${who} failed to authenticate as a member of this cluster: check the addresses in the cluster files, and who can reach them`,
   );
 }
 

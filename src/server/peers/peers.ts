@@ -54,7 +54,7 @@ import type { PeersOptions } from './options.js';
 export const greetingTimeoutMs = 5_000;
 /** A peer that has an inbound link but is unreachable for this long must repeat its handshake. */
 const unreachedMsMax = 10_000;
-const notGreeted = 'who it is was not said and proved in time';
+const notGreeted = 'the peer did not complete the handshake in time';
 /**
  * A bootstrap frame echoes the nonces of at most this many of the newest inbound links that claim the peer's
  * id.
@@ -250,7 +250,7 @@ export class Peers {
   /** Closes the outbound link because the peer's address has changed. */
   leave(peer: NodeId): void {
     const outbound = this.outboundByPeer.get(peer);
-    if (outbound !== undefined) this.close(outbound.link, 'the peer is somewhere else');
+    if (outbound !== undefined) this.close(outbound.link, "the peer's address has changed");
   }
 
   /** Closes both links of a peer that is no longer a member. */
@@ -258,7 +258,7 @@ export class Peers {
     this.leave(peer);
     this.catchingUp.delete(peer);
     const inbound = this.inboundByPeer.get(peer);
-    if (inbound !== undefined) this.close(inbound.link, 'this node is no member any more');
+    if (inbound !== undefined) this.close(inbound.link, 'this node is no longer a member');
   }
 
   /** Closes the authenticated inbound links, so that each peer repeats its handshake with current claims. */
@@ -305,7 +305,7 @@ export class Peers {
         const own = this.options.own();
         const { greeting } = outbound;
         if (outbound.stage !== 'proof' || greeting === undefined || own.kind !== 'member') {
-          throw new KvorumError('PROTOCOL', `node ${outbound.peer} proves what nobody asked for`);
+          throw new KvorumError('PROTOCOL', `node ${outbound.peer} sent an unexpected proof`);
         }
         checkProof(own, 'acceptor', greeting, frame);
         const peer = provedPeer(greeting.acceptor, frame);
@@ -322,9 +322,12 @@ export class Peers {
         // A member does not act on an unauthenticated rejection. It only logs the message.
         if (this.options.own().kind === 'unformed') this.options.turnedAway(frame);
         else if (frame.code === 'removed' && outbound.stage === 'proved') this.options.removed();
-        throw asError(frame, `node ${outbound.peer} refuses this node: `);
+        throw asError(frame, `node ${outbound.peer} rejected this node: `);
       case 'formation':
-        throw new KvorumError('PROTOCOL', `node ${outbound.peer} tells of a cluster where it only answers`);
+        throw new KvorumError(
+          'PROTOCOL',
+          `node ${outbound.peer} sent a bootstrap record on a link that it did not open`,
+        );
       default:
         assertNever(frame);
     }
@@ -335,8 +338,10 @@ export class Peers {
     const { peer } = outbound;
     if (outbound.stage !== 'hello') throw secondHello();
     if (hello.nodeId !== peer) {
-      const fact = `the address of node ${peer} is answered by node ${hello.nodeId}`;
-      throw new KvorumError('IDENTITY', `${fact}: check the cluster file`);
+      throw new KvorumError(
+        'IDENTITY',
+        `found node ${hello.nodeId} at the address of node ${peer}: check the cluster file`,
+      );
     }
     const refusal = this.options.judgeHello(hello);
     if (refusal !== undefined) throw asError(refusal);
@@ -363,7 +368,7 @@ export class Peers {
         const own = this.options.own();
         const { greeting } = inbound;
         if (inbound.stage !== 'proof' || greeting === undefined || own.kind !== 'member') {
-          throw new KvorumError('PROTOCOL', 'a proof that nobody asked for');
+          throw new KvorumError('PROTOCOL', 'the peer sent an unexpected proof');
         }
         checkProof(own, 'dialer', greeting, frame);
         this.admit(inbound, own, provedPeer(greeting.dialer, frame), greeting);
@@ -374,14 +379,16 @@ export class Peers {
         const asked = peer === undefined ? undefined : this.outboundByPeer.get(peer)?.hello.nonce;
         const isOurs = frame.echoes.some((echo) => asked !== undefined && isSameBytes(echo, asked));
         if (peer === undefined || inbound.stage !== 'empty' || !isOurs) {
-          const fact = 'who tells of a cluster has not heard from this node at its address';
-          throw new KvorumError('PROTOCOL', `${fact}: it may be none of its members`);
+          throw new KvorumError(
+            'PROTOCOL',
+            "the bootstrap record does not echo this node's nonce: its sender may not be a cluster member",
+          );
         }
         this.options.formation(peer, frame);
         return;
       }
       case 'refusal':
-        throw new KvorumError('PROTOCOL', 'a refusal on a link that the other side opened');
+        throw new KvorumError('PROTOCOL', 'the peer sent a rejection on a link that it opened');
       default:
         assertNever(frame);
     }
@@ -440,10 +447,10 @@ export class Peers {
     if (!this.isLiving(inbound, peer, false)) return;
     const older = this.inboundByPeer.get(peer.nodeId);
     if (older !== undefined && older.challengedAt > inbound.challengedAt) {
-      this.close(link, 'a newer link of the same node is there');
+      this.close(link, 'the same node already has a newer link');
       return;
     }
-    if (older !== undefined) this.close(older.link, 'replaced by a newer link of the same node');
+    if (older !== undefined) this.close(older.link, 'replaced by a newer link from the same node');
     inbound.stage = 'proved';
     inbound.termGreeted = peer.currentTerm ?? 0;
     this.inboundByPeer.set(peer.nodeId, inbound);
@@ -461,7 +468,7 @@ export class Peers {
     this.options.timers.set(unreachedMsMax, () => {
       if (this.inboundByPeer.get(peer) !== inbound) return;
       if (this.isUp(peer)) return this.expectReachable(inbound, peer);
-      this.close(inbound.link, 'greet again: this node does not reach the one that dials');
+      this.close(inbound.link, 'repeat the handshake: this node cannot reach the dialer at its address');
       this.options.unreached(peer);
     });
   }
@@ -471,7 +478,7 @@ export class Peers {
     const step = this.incarnations.proved(nodeId, incarnation, at.challengedAt, isDialed);
     switch (step) {
       case 'late':
-        this.close(at.link, 'another process of the node has proved itself meanwhile: greet again');
+        this.close(at.link, 'another process of the node has authenticated meanwhile: repeat the handshake');
         return false;
       case 'twice': {
         const refusal = refuseTwin(nodeId);
@@ -505,7 +512,7 @@ export class Peers {
       ...this.outboundByLink.values(),
     ]) {
       if (name !== peer || stage !== 'proved' || other === incarnation) continue;
-      this.close(link, 'another process of the same node has proved itself');
+      this.close(link, 'another process of the same node has authenticated');
     }
   }
 
@@ -516,8 +523,8 @@ export class Peers {
     switch (frame.kind) {
       case 'raft':
         if (frame.message.from !== peer) {
-          const fact = `node ${peer} sent a message in the name of ${frame.message.from}`;
-          throw new KvorumError('IDENTITY', fact);
+          const message = `node ${peer} sent a message that claims to be from ${frame.message.from}`;
+          throw new KvorumError('IDENTITY', message);
         }
         if (frame.message.term > inbound.termMax) this.checkTerm(inbound, frame.message.term);
         this.options.message(frame.message);
@@ -535,7 +542,7 @@ export class Peers {
       case 'proof':
       case 'formation':
       case 'refusal':
-        throw new KvorumError('PROTOCOL', `a ${frame.kind} of node ${peer} after its greeting`);
+        throw new KvorumError('PROTOCOL', `node ${peer} sent a ${frame.kind} frame after its handshake`);
       default:
         assertNever(frame);
     }
@@ -547,8 +554,10 @@ export class Peers {
     if (term <= inbound.termMax) return;
     const { peer = '' } = inbound;
     this.options.report({ kind: 'termRefused', peer, term, known });
-    const fact = `node ${peer} names term ${term}, ${term - known} above all that is known`;
-    throw new KvorumError('PROTOCOL', `${fact}: heard when it greets with that term`);
+    throw new KvorumError(
+      'PROTOCOL',
+      `node ${peer} sent term ${term}, ${term - known} above the highest known term: it must state that term in a new handshake`,
+    );
   }
 
   private close(link: LinkId, reason: string): void {

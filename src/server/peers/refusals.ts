@@ -17,19 +17,29 @@ export function refuseIdentity(
 ): KvorumError | undefined {
   const isNode = identity?.kind === 'node' && identity.cluster === cluster;
   if (isNode && isNameOf(identity.name, nodeId)) return undefined;
-  const shown = identity === undefined ? 'no certificate' : `that of ${identity.kind} ${identity.name}`;
-  return new KvorumError('IDENTITY', `who is to be node ${nodeId} of ${cluster} shows ${shown}`);
+  const shown =
+    identity === undefined ? 'no certificate' : `the certificate of ${identity.kind} ${identity.name}`;
+  return new KvorumError(
+    'IDENTITY',
+    `expected node ${nodeId} of ${cluster}, but the peer presented ${shown}`,
+  );
 }
 
 export function refuseAddressee({ nodeId }: OwnSide, hello: PeerHello): PeerRefusal | undefined {
   if (hello.to === nodeId) return undefined;
-  const fact = `node ${hello.nodeId} looks for node ${hello.to}, and this is node ${nodeId}`;
-  return { kind: 'refusal', code: 'IDENTITY', message: `${fact}: check the addresses in its cluster file` };
+  return {
+    kind: 'refusal',
+    code: 'IDENTITY',
+    message: `node ${hello.nodeId} dialed node ${hello.to}, but this is node ${nodeId}: check the addresses in its cluster file`,
+  };
 }
 
 export function refuseTwin(nodeId: NodeId): PeerRefusal {
-  const fact = `another process of node ${nodeId} runs on a copy of the same data folder`;
-  return { kind: 'refusal', code: 'IDENTITY', message: `${fact}: stop one of the two` };
+  return {
+    kind: 'refusal',
+    code: 'IDENTITY',
+    message: `another process of node ${nodeId} is running on a copy of the same data directory: stop one of the two`,
+  };
 }
 
 export function asError({ code, message }: PeerRefusal, before = ''): KvorumError {

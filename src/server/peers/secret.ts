@@ -12,7 +12,7 @@ export class ClusterSecret {
   readonly #bytes: Uint8Array;
 
   constructor(bytes: Uint8Array) {
-    assert(bytes.length === proofBytes, `the secret of a cluster has ${bytes.length} bytes`);
+    assert(bytes.length === proofBytes, `the cluster secret has an invalid length of ${bytes.length} bytes`);
     // Copy, so that the source buffer can be garbage-collected.
     this.#bytes = new Uint8Array(bytes);
   }

@@ -21,30 +21,24 @@ export function historyError(contradiction: Contradiction): KvorumError {
   const other =
     leaderTerm === undefined
       ? 'has a log that ends before it'
-      : `has another entry there, of term ${leaderTerm}`;
-  const fact = `node ${memberId} holds entry ${index} as committed${own}`;
-  const cause =
-    'the disk of a member was set back to an earlier time, and acknowledged writes are lost to the others';
+      : `has a different entry there, from term ${leaderTerm}`;
   return new KvorumError(
     'DIVERGED',
-    `${fact}, but node ${leaderId}, which leads term ${term}, ${other}: ${cause}; ${historyAdvice}`,
+    `node ${memberId} holds entry ${index} as committed${own}, but node ${leaderId}, the leader of term ${term}, ${other}: a member's disk was rolled back, and the other members have lost acknowledged writes; keep a copy of this data directory, the only one that has them, and find out which disk was rolled back`,
     { details: { diverged: 'history' satisfies Diverged, index, leaderId, term } },
   );
 }
 
-const historyAdvice =
-  'keep a copy of this data folder, the only one that has them, and find out which disk was set back';
-
 /** For a member whose state hash differs from the majority's at the same index. */
 export function stateError(nodeId: NodeId, { index, hashes }: HashDifference): KvorumError {
   const list = hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
-  const fact = `the state of node ${nodeId} after entry ${index} is not that of a majority (${list})`;
-  const advice =
-    'its store is damaged, or its software: copy this data folder to find out why; ' +
-    'at its next start the node takes its state from the other members';
-  return new KvorumError('DIVERGED', `${fact}: ${advice}`, {
-    details: { diverged: 'state' satisfies Diverged, index },
-  });
+  return new KvorumError(
+    'DIVERGED',
+    `the state of node ${nodeId} after entry ${index} differs from the majority's (${list}): its store is corrupt or its software is faulty; copy this data directory for diagnosis; at its next start the node restores its state from the other members`,
+    {
+      details: { diverged: 'state' satisfies Diverged, index },
+    },
+  );
 }
 
 /** For a member whose log ends before an index that it acknowledged to the heartbeat's sender. */
@@ -52,10 +46,11 @@ export function forgottenError(
   { from, to, term, leaderCommit }: Heartbeat,
   lastIndex: LogIndex,
 ): KvorumError {
-  const fact = `node ${to} acknowledged entry ${leaderCommit} to node ${from}, which leads term ${term}`;
-  const cause = `its log ends at ${lastIndex}: its disk was set back to an earlier time`;
-  const advice = 'find out how; at its next start the node takes its log from the other members';
-  return new KvorumError('DIVERGED', `${fact}, and ${cause}; ${advice}`, {
-    details: { diverged: 'log' satisfies Diverged, index: leaderCommit, leaderId: from, term },
-  });
+  return new KvorumError(
+    'DIVERGED',
+    `node ${to} acknowledged entry ${leaderCommit} to node ${from}, the leader of term ${term}, but its log ends at ${lastIndex}: its disk was rolled back; find out why; at its next start the node restores its log from the other members`,
+    {
+      details: { diverged: 'log' satisfies Diverged, index: leaderCommit, leaderId: from, term },
+    },
+  );
 }

@@ -151,7 +151,7 @@ export class RaftLoop {
     this.wal.append(
       output,
       () => {
-        const messages = defined(this.unitsInFlight.shift(), 'unit of the log under way');
+        const messages = defined(this.unitsInFlight.shift(), 'the WAL write in flight');
         if (this.halted) return;
         // Drop promises from an earlier term: they are useless, and the log may have changed since.
         for (const message of messages) {

@@ -40,7 +40,7 @@ export class Readiness {
   /** Calls `verdict` once, immediately or within an election timeout. */
   ask(verdict: Verdict): void {
     const { env, raft } = this.context;
-    if (this.isHalted) verdict('the node is stopping, or replaces its data');
+    if (this.isHalted) verdict('the node is stopping or replacing its data');
     else if (raft.leaderId === undefined) verdict('no leader is known');
     else if (this.lagWords !== undefined) verdict(this.lagWords);
     else if (this.isFresh(this.reachedFromMs)) verdict(undefined);
@@ -56,7 +56,7 @@ export class Readiness {
 
   halt(): void {
     this.isHalted = true;
-    this.tell('the node is stopping, or replaces its data');
+    this.tell('the node is stopping or replacing its data');
   }
 
   private get windowMs(): Millis {
@@ -90,7 +90,7 @@ export class Readiness {
     verdict(
       awaitedIndex === undefined
         ? `no leader has confirmed a read within ${this.windowMs} ms`
-        : `this node has applied ${this.context.stateMachine.appliedIndex}, a read now needs ${awaitedIndex}`,
+        : `this node has applied index ${this.context.stateMachine.appliedIndex}, but a read now needs ${awaitedIndex}`,
     );
   }
 

@@ -396,8 +396,8 @@ export class Replica implements LoopSink {
     const who =
       leaderId === undefined || !this.mayLead
         ? `no leader is known yet (${this.vigil.noLeaderWords()})`
-        : `node ${leaderId} leads`;
-    return new KvorumError('NOT_LEADER', `node ${this.context.nodeId} does not lead; ${who}`);
+        : `the leader is node ${leaderId}`;
+    return new KvorumError('NOT_LEADER', `node ${this.context.nodeId} is not the leader; ${who}`);
   }
 
   private notifyLeader(): void {

@@ -22,13 +22,13 @@ export interface VigilContext {
 }
 
 const answerWords: Readonly<Record<VoterAnswer, string>> = {
-  leaderAlive: 'refuses, it hears from a leader',
-  logBehind: 'refuses, the log here is behind its own',
-  voted: 'refuses, it voted for another candidate',
-  termOver: 'refuses, it is in a later term',
-  catchingUp: 'refuses, its disk was damaged and it catches up',
+  leaderAlive: 'rejects the vote (it still hears from a leader)',
+  logBehind: 'rejects the vote (its log is more up to date)',
+  voted: 'rejects the vote (it voted for another candidate)',
+  termOver: 'rejects the vote (it is in a later term)',
+  catchingUp: 'rejects the vote (it is recovering from disk corruption)',
   granted: 'would vote for this node',
-  silent: 'has not answered',
+  silent: 'has not responded',
 };
 
 /** A sync is slow if it takes more than this fraction of the minimum election timeout. */
@@ -77,10 +77,10 @@ export class Vigil {
     if (raft.leaderId === undefined) words.push(`no leader: ${this.noLeaderWords()}`);
     if (this.disk !== 'quick') words.push(this.diskWords());
     for (const { peer, roundTripMs } of this.farPeers()) {
-      words.push(`node ${peer} is far away: a round trip takes ${Math.round(roundTripMs)} ms`);
+      words.push(`high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`);
     }
     for (const [peer, { dialed, from, isTold }] of this.unreached) {
-      if (isTold) words.push(`node ${peer} is not reached at ${dialed}, and speaks from ${from}`);
+      if (isTold) words.push(`node ${peer} is unreachable at ${dialed}, but connects from ${from}`);
     }
     return words.join('; ');
   }
@@ -89,7 +89,8 @@ export class Vigil {
   noLeaderWords(): string {
     const { raft, peers, view, nodeId } = this.context;
     const words: string[] = [];
-    if (raft.isCatchingUp) words.push('this node catches up after damage and does not stand');
+    if (raft.isCatchingUp)
+      words.push('this node is recovering from disk corruption and cannot be a candidate');
     const { busyMs } = this;
     if (busyMs > this.slowMs)
       words.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
@@ -144,9 +145,10 @@ export class Vigil {
   }
 
   private diskWords(): string {
-    if (this.disk === 'hung') return `the disk hangs: a sync has taken ${Math.round(this.busyMs)} ms so far`;
+    if (this.disk === 'hung')
+      return `the disk is hung: a sync has taken ${Math.round(this.busyMs)} ms so far`;
     const longestMs = Math.max(this.busyMs, this.context.raft.slowestSyncMs);
-    return `a sync took ${Math.round(longestMs)} ms: the disk is slow, or the processor busy`;
+    return `a sync took ${Math.round(longestMs)} ms: the disk is slow, or the CPU is busy`;
   }
 
   private farPeers(): { readonly peer: NodeId; readonly roundTripMs: Millis }[] {

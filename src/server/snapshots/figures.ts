@@ -7,8 +7,8 @@ import type { Raft } from '../../raft/raft.js';
 
 /** Reasons for removing a staging store that has not failed. */
 export const whyRemoved: Readonly<Record<EventOf<'stagingRemoved'>['why'], string>> = {
-  idle: 'nothing came for it',
-  unneeded: 'it is not needed any more',
+  idle: 'no data arrived for it',
+  unneeded: 'it is no longer needed',
 };
 
 /** Totals since the process started. */

@@ -156,13 +156,15 @@ export class OutgoingSnapshot {
         installed: false,
         refused: true,
         unreadable: false,
-        reason: `the peer refuses it: ${frame.message}`,
+        reason: `the peer rejected it: ${frame.message}`,
       });
       return;
     }
     const isEnd = this.part === 'end' && this.ready === undefined && sequence === this.sent;
     if (sequence !== this.acknowledged + 1 || sequence > this.sent || isEnd !== (state === 'staged')) {
-      throw this.violated(`chunk ${sequence} of ${this.sent} to be ${state} after ${this.acknowledged}`);
+      throw this.violated(
+        `state ${state} for chunk ${sequence} (${this.sent} sent, ${this.acknowledged} acknowledged)`,
+      );
     }
     this.acknowledged = sequence;
     this.renewPatience();
@@ -305,7 +307,7 @@ export class OutgoingSnapshot {
   /** Calls `compacted` instead of `then` if history was removed since the first view. */
   private openNewView(
     then: () => void,
-    compacted = (): void => this.fail('history was compacted while it was sent'),
+    compacted = (): void => this.fail('history was compacted during the transfer'),
   ): void {
     this.views++;
     // Entries after the current view stay pinned until the new view replaces it.
@@ -355,13 +357,13 @@ export class OutgoingSnapshot {
   private renewPatience(): void {
     const { timers } = this.options;
     if (this.patience !== undefined) timers.clear(this.patience);
-    this.patience = timers.set(patienceMs, () => this.fail(`nothing happened for ${patienceMs} ms`));
+    this.patience = timers.set(patienceMs, () => this.fail(`no progress for ${patienceMs} ms`));
   }
 
   private violated(what: string): KvorumError {
-    const fact = `node ${this.options.peer} answers a snapshot with ${what}`;
-    this.fail(fact);
-    return new KvorumError('PROTOCOL', fact);
+    const message = `node ${this.options.peer} sent an invalid snapshot response: ${what}`;
+    this.fail(message);
+    return new KvorumError('PROTOCOL', message);
   }
 
   /** Corruption affects every peer and this node's own reads too, so it stops the node. */

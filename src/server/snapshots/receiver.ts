@@ -156,8 +156,13 @@ export class SnapshotReceiver {
     }
     const { formatLevelMax } = this.options.software;
     if (offer.formatLevel > formatLevelMax) {
-      const fact = `this node knows format levels up to ${formatLevelMax}, and it is of ${offer.formatLevel}`;
-      return this.answer(peer, sendingId, 0, 'refused', `${fact}: upgrade this node`);
+      return this.answer(
+        peer,
+        sendingId,
+        0,
+        'refused',
+        `the snapshot has format level ${offer.formatLevel}, but this node supports levels up to ${formatLevelMax}: upgrade this node`,
+      );
     }
     if (!this.options.hasRoom()) return this.answer(peer, sendingId, 0, 'refused', noRoom);
     if (this.incoming !== undefined) this.replace(this.incoming, peer);
@@ -173,17 +178,17 @@ export class SnapshotReceiver {
     const { sendingId, sequence } = chunk;
     if (incoming?.peer !== peer || incoming.offer.sendingId !== sendingId) {
       // A late chunk of a finished transfer. Reject it, so that its sender need not wait for a timeout.
-      this.answer(peer, sendingId, sequence, 'refused', 'this snapshot is over');
+      this.answer(peer, sendingId, sequence, 'refused', 'this snapshot transfer has ended');
       return;
     }
     this.noteActivity();
     if (!incoming.isReady || incoming.next - 1 - incoming.answered >= windowChunks) {
-      const fact = `node ${peer} sends chunk ${sequence} of a snapshot without waiting for answers`;
-      this.abandon(fact);
-      throw new KvorumError('PROTOCOL', fact);
+      const message = `node ${peer} sent snapshot chunk ${sequence} without waiting for acknowledgements`;
+      this.abandon(message);
+      throw new KvorumError('PROTOCOL', message);
     }
     if (sequence !== incoming.next) {
-      this.refuse(incoming, sequence, `chunk ${sequence} came where ${incoming.next} was due`);
+      this.refuse(incoming, sequence, `expected chunk ${incoming.next}, but received ${sequence}`);
       return;
     }
     // The staged data is kept, so the next snapshot resumes after it once there is space.
@@ -275,7 +280,7 @@ export class SnapshotReceiver {
       if (error !== undefined || this.closed) {
         // The store is still complete, so the next snapshot resumes at its end.
         this.handedOver = false;
-        this.answer(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node stops');
+        this.answer(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node is stopping');
       } else {
         this.stagedCount++;
         this.options.report({ kind: 'snapshotArrived', store: storeName, index, term });
@@ -321,7 +326,7 @@ export class SnapshotReceiver {
 
   /** Rejects a different sender explicitly. Otherwise it would pin its log until it timed out. */
   private replace(incoming: Incoming, offering: NodeId): void {
-    const reason = `node ${offering} offers another one`;
+    const reason = `node ${offering} offered another snapshot`;
     if (incoming.peer === offering) this.abandon(reason);
     else this.refuse(incoming, incoming.next - 1, reason);
   }

@@ -97,7 +97,7 @@ export class StagingStore {
   }
 
   private begin(done: Done): Done {
-    assert(!this.busy, 'two things are asked of the staging store at once');
+    assert(!this.busy, 'two concurrent operations on the staging store');
     this.busy = true;
     return (error) => {
       this.busy = false;

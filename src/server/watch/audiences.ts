@@ -34,13 +34,15 @@ export class Audiences {
   of(request: WatchRequest): Audience {
     const { only, keysOnly, previous } = request;
     const ranges = normalized(request.ranges);
-    if (ranges.length === 0) throw new KvorumError('INVALID_ARGUMENT', 'a watch needs a range with keys');
+    if (ranges.length === 0) throw new KvorumError('INVALID_ARGUMENT', 'a watch needs a non-empty key range');
     const name = JSON.stringify([only, keysOnly, previous, ranges]);
     const known = this.byName.get(name);
     if (known !== undefined) return known;
     if (this.nameBytes + name.length > nameBytesMax) {
-      const fact = `the ranges of all watches on this node take ${nameBytesMax} bytes`;
-      throw new KvorumError('OVERLOADED', `${fact}; ask another node, or name shorter ranges`);
+      throw new KvorumError(
+        'OVERLOADED',
+        `watch ranges on this node have reached the limit of ${nameBytesMax} bytes; try another node, or use shorter range keys`,
+      );
     }
     const audience = { name, ranges, only, keysOnly, previous, watchers: new Set<Watcher>(), gathered: [] };
     this.nameBytes += name.length;

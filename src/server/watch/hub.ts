@@ -48,7 +48,7 @@ export interface WatchHubOptions {
   damaged(error: Error): void;
 }
 
-const haltWords = 'the node is stopping, or replaces its data; ask another';
+const haltWords = 'the node is stopping or replacing its data; try another node';
 /**
  * The budget of one delivery pass, in time slices and bytes. The remaining watchers catch up from history.
  */
