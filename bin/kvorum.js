@@ -1,12 +1,12 @@
 #!/usr/bin/env node
-// The command `kvorum`. Everything is in dist, which `npm run build` (run by `npm ci`) makes from src.
+// The `kvorum` executable. It loads the CLI from dist, which `npm run build` (run by `npm ci`) compiles from
+// src.
 
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 
-// The first process of a container has no default action for signals: what nobody listens for is lost, and
-// `docker stop` or Ctrl-C would do nothing until the process is killed. It gets what others have: the end at
-// once. A command that listens itself decides for itself. Before the rest is loaded, which takes a while.
+// PID 1 in a container has no default signal actions, so `docker stop` and Ctrl-C would be ignored. Restore
+// the usual immediate exit, unless a command has its own handler. This runs before the slow import below.
 if (process.pid === 1) {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']) {
     process.on(signal, () => {
@@ -27,7 +27,7 @@ if (existsSync(main)) {
   process.exitCode = 1;
 }
 
-/** Loading takes descriptors: a process that may have very few gets no further than this. */
+/** Reports a failure to load modules under a very low limit on open files. */
 function endWithWords(error) {
   if (error.code !== 'EMFILE' && error.code !== 'ENFILE') throw error;
   process.stderr.write(`kvorum: too few open files to load the program (${error.code}): raise ulimit -n\n`);

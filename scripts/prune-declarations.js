@@ -1,6 +1,5 @@
-// The last step of the build: deletes the declarations that no entry point of the package leads to. They are
-// more than half of them, and nobody who installs the package could use one. And of modules that are nothing
-// but declarations the empty code, which nothing loads.
+// The last step of the build. Deletes the declaration files that no entry point of the package imports (more
+// than half of them), and the empty JavaScript files of type-only modules.
 
 import { readFileSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,7 +7,7 @@ import { dirname, join } from 'node:path';
 const root = join(import.meta.dirname, '..');
 const { exports: entries } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
-/** The paths of the package's own modules that a file imports, without their ending. */
+/** The paths of the package's own modules that a file imports, without their extension. */
 function importsOf(file) {
   const found = readFileSync(file, 'utf8').matchAll(/\b(?:from|import)\b[\s(]*['"](\.[^'"]+)\.js['"]/g);
   return [...found].map(([, name]) => join(dirname(file), name));

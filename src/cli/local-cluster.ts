@@ -1,6 +1,5 @@
-// The nodes of one cluster as child processes on this machine: for `dev`, `bench` and the end-to-end tests.
-// Never leaves a process behind: children stop when the channel to this process closes, however this process
-// ended.
+// Runs the nodes of a cluster as local child processes, for `dev`, `bench` and the end-to-end tests. A child
+// stops when its IPC channel closes, so none outlives this process.
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -24,23 +23,23 @@ export interface LocalNode {
 export interface NodeExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
-  /** This side asked for it with `signal`, `stop` or `stopAll`. */
+  /** The exit was requested with `signal`, `stop` or `stopAll`. */
   readonly expected: boolean;
   /** The last lines it wrote to stderr, at most 20. */
   readonly lastLines: readonly string[];
 }
 
 export interface LocalClusterOptions {
-  /** Holds `cluster.json` and one data folder per node. Made when it is missing. */
+  /** Holds `cluster.json` and one data directory per node. Created if missing. */
   readonly directory: string;
   /** One node per port, named n1, n2, …; 1 to 9. */
   readonly ports: readonly number[];
   readonly logLevel?: 'debug' | 'info' | 'warn' | 'error' | 'silent';
-  /** Nodes and clients prove who they are, with certificates that are made here. Default false. */
+  /** Use mutual TLS with generated certificates. Default false. */
   readonly tls?: boolean | undefined;
-  /** The cluster file's further fields, such as `raft`. */
+  /** Additional fields of the cluster file, such as `raft`. */
   readonly config?: Readonly<Record<string, unknown>>;
-  /** The address at which a node finds another, when it is not the other's own: of a proxy. */
+  /** The address that a node uses to reach another, such as that of a proxy. */
   addressSeenBy?(nodeId: string, other: LocalNode): string;
   /** More flags for a node's process. */
   flagsOf?(nodeId: string): readonly string[];
@@ -57,13 +56,12 @@ interface RunningNode {
 }
 
 /**
- * The keyboard's signals go to every process of the terminal's group, also to one that has not begun to
- * listen for them: children that their parent ends in order are in groups of their own. Not on Windows, where
- * that means a window of their own.
+ * Children run in their own process groups, so that Ctrl-C cannot kill one before it installs its handlers,
+ * and the parent can stop them gracefully. Not on Windows, where a detached process opens its own window.
  */
 export const hasOwnGroup = process.platform !== 'win32';
 
-/** How long a node gets to hand over and close before it is killed. */
+/** How long a node gets to transfer leadership and shut down before it is killed. */
 const stopGraceMs = 8_000;
 const lastLinesMax = 20;
 const portTriesMax = 1_000;
@@ -72,7 +70,7 @@ export class LocalCluster {
   readonly directory: string;
   readonly clusterFile: string;
   readonly nodes: readonly LocalNode[];
-  /** With which clients connect; `undefined` without TLS. */
+  /** The TLS files for clients, or `undefined` without TLS. */
   readonly tls: LocalCertificates['client'] | undefined;
   private readonly certificates: LocalCertificates | undefined;
   private readonly options: LocalClusterOptions;
@@ -114,7 +112,7 @@ export class LocalCluster {
     for (const node of this.nodes) this.start(node.id);
   }
 
-  /** Starts a node that is down; nothing happens to one that runs, or when the cluster is being stopped. */
+  /** Starts a node. Does nothing if it is running, or if the cluster is stopping. */
   start(nodeId: string): void {
     const node = this.node(nodeId);
     if (this.stopping || this.running.has(nodeId)) return;
@@ -163,7 +161,7 @@ export class LocalCluster {
     return this.running.get(nodeId)?.child.pid;
   }
 
-  /** Sends a signal to a node's process; a signal that ends it makes its end an expected one. */
+  /** Signals a node's process. Any signal but SIGSTOP and SIGCONT marks its exit as expected. */
   signal(nodeId: string, signal: NodeJS.Signals): void {
     const entry = this.running.get(nodeId);
     if (entry === undefined) return;
@@ -171,37 +169,37 @@ export class LocalCluster {
     entry.child.kill(signal);
   }
 
-  /** How the process that runs now ends; `undefined` when none runs. */
+  /** Waits for the node's current process to exit. Returns `undefined` if it is not running. */
   async ended(nodeId: string): Promise<NodeExit | undefined> {
     return this.running.get(nodeId)?.ended;
   }
 
-  /** SIGKILL, and waits for the end. */
+  /** Sends SIGKILL and waits for the exit. */
   async kill(nodeId: string): Promise<void> {
     const ended = this.ended(nodeId);
     this.signal(nodeId, 'SIGKILL');
     await ended;
   }
 
-  /** Gracefully: SIGTERM, and SIGKILL for a node that takes more than 8 s. Resolves when it has ended. */
+  /** Sends SIGTERM, then SIGKILL after 8 s. Resolves when the node has exited. */
   async stop(nodeId: string): Promise<void> {
     const ended = this.ended(nodeId);
     this.signal(nodeId, 'SIGTERM');
-    // A process that is stopped by SIGSTOP would never see the SIGTERM.
+    // A process paused by SIGSTOP would never handle the SIGTERM.
     this.signal(nodeId, 'SIGCONT');
     const timer = setTimeout(() => this.signal(nodeId, 'SIGKILL'), stopGraceMs);
     await ended;
     clearTimeout(timer);
   }
 
-  /** Stops every node and starts none any more. Idempotent. */
+  /** Stops every node and prevents further starts. Idempotent. */
   async stopAll(): Promise<void> {
     this.stopping = true;
     await Promise.all(this.nodes.map((node) => this.stop(node.id)));
     process.off('exit', this.killOnExit);
   }
 
-  /** At once and synchronously, for the end of this process. */
+  /** Kills every node synchronously, for use when this process exits. */
   killAll(): void {
     this.stopping = true;
     for (const node of this.nodes) this.signal(node.id, 'SIGKILL');
@@ -234,9 +232,8 @@ export class LocalCluster {
 }
 
 /**
- * Ports in a row on loopback that were free a moment ago. Below what systems give to connections by
- * themselves (from 32768, elsewhere from 49152): one of those may be taken before it is listened on, or
- * while its node is down.
+ * Finds consecutive loopback ports that are currently free. They are below the ephemeral range (from 32768 or
+ * 49152), where an outgoing connection could take a port before its node listens or while it is down.
  */
 export async function freePorts(count: number): Promise<number[]> {
   for (let tries = 0; tries < portTriesMax; tries++) {
@@ -247,7 +244,7 @@ export async function freePorts(count: number): Promise<number[]> {
   throw new Error(`cannot find ${count} consecutive free ports on 127.0.0.1 after ${portTriesMax} attempts`);
 }
 
-/** The first of `ports` on loopback that cannot be listened on at this moment, with the errno. */
+/** The first of `ports` that cannot be bound on loopback, with the errno. */
 export async function takenPort(
   ports: readonly number[],
 ): Promise<{ port: number; code: string } | undefined> {
@@ -262,7 +259,7 @@ export async function takenPort(
   return undefined;
 }
 
-/** Whether the cluster of the folder has certificates. */
+/** Whether the cluster in the directory has certificates. */
 export function savedTls(directory: string): boolean {
   return existsSync(commonFiles(join(directory, defaultFolder)).authorities);
 }

@@ -1,6 +1,5 @@
-// The program `kvorum`: its commands, and what happens to everything that goes wrong: one line on stderr
-// that says what and why, and the exit code of `cli/terminal/exit-codes.ts`. A stack trace only for bugs of
-// kvorum itself.
+// The entry point of the CLI: registers the commands and handles their errors. An error is printed on stderr
+// and mapped to an exit code from `cli/terminal/exit-codes.ts`. Stack traces are printed only for bugs.
 
 import { Command, CommanderError, Option } from 'commander';
 import { readFileSync } from 'node:fs';
@@ -12,12 +11,12 @@ import { UsageError } from './terminal/exit-codes.js';
 import { endOnBrokenPipe } from './terminal/output.js';
 
 interface CommandGroup {
-  /** Of the commands that it adds: the first word behind `kvorum`. */
+  /** The top-level commands that the group adds. */
   readonly names: readonly string[];
   readonly load: () => Promise<(program: Command) => unknown>;
 }
 
-/** In the order of the help. */
+/** In the order in which the help lists them. */
 const commandGroups: readonly CommandGroup[] = [
   { names: ['--version', '-V'], load: async () => () => undefined },
   { names: ['start'], load: async () => (await import('./commands/start.js')).addStartCommand },
@@ -53,9 +52,9 @@ const commandGroups: readonly CommandGroup[] = [
 ];
 
 /**
- * The command line, without running anything. `argv`: only the commands that this one can mean, since a
- * program that loads the simulator to read a key takes three times as long; all of them when absent, or when
- * it names none. `isQuiet`: what is wrong with it is only thrown.
+ * Builds the command parser without running anything. Only the group that `argv` names is loaded, because
+ * loading everything triples the startup time; if it names none, all are loaded. With `isQuiet`, usage errors
+ * are thrown but not printed.
  */
 export async function createProgram(argv: readonly string[] = [], isQuiet = false): Promise<Command> {
   const program = new Command('kvorum')
@@ -94,12 +93,12 @@ function configureCommand(command: Command): void {
   });
 }
 
-/** All that can be run, those of groups such as `lease` one by one. */
+/** All runnable commands, including the subcommands of groups such as `lease`. */
 export function commandsOf({ commands }: Command): Command[] {
   return commands.flatMap((command) => (command.commands.length === 0 ? [command] : commandsOf(command)));
 }
 
-/** As it is called behind `kvorum`: `lease grant`. */
+/** The command's full name without `kvorum`, such as `lease grant`. */
 export function nameOf(command: Command): string {
   const { parent } = command;
   return parent?.parent ? `${nameOf(parent)} ${command.name()}` : command.name();

@@ -1,16 +1,16 @@
-// What a backup says of itself, for people.
+// Formats the metadata of a backup as text or JSON.
 
 import type { BackupTotals } from '../../backup/bodies.js';
 import type { BackupHeader } from '../../client/index.js';
 import { alignColumns, formatBytes } from '../terminal/output.js';
 
-/** A backup in a file, as far as it was read. */
+/** What has been read from a backup file. */
 export interface ReadBackup {
   readonly file: string;
-  /** Of the file. */
+  /** The file size. */
   readonly bytes: number;
   readonly header: BackupHeader;
-  /** `undefined`: only its header was read. */
+  /** `undefined` if only the header was read. */
   readonly totals: BackupTotals | undefined;
 }
 
@@ -18,7 +18,7 @@ export function clusterOf({ clusterName, clusterId }: BackupHeader): string {
   return clusterName === null ? clusterId : `${clusterName} (${clusterId})`;
 }
 
-/** All there is to say, a line for each kind of fact. */
+/** The backup's metadata as a two-column table. */
 export function factsOf({ bytes, header, totals }: ReadBackup, nowMs: number): string[] {
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
   const from =
@@ -68,7 +68,7 @@ export function backupToJson({ file, bytes, header, totals }: ReadBackup): Recor
   return { file, bytes, ...header, ...(totals === undefined ? {} : { holds: totals }) };
 }
 
-/** To the second. */
+/** Formats a time as ISO 8601, with a precision of seconds. */
 export function dateOf(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 }
@@ -79,7 +79,7 @@ const units = [
   ['min', 60_000],
 ] as const;
 
-/** In the largest unit that it has two of. */
+/** Formats an age in the largest unit that fits at least twice. */
 function ageOf(ms: number): string {
   const unit = units.find(([, size]) => ms >= 2 * size);
   return unit === undefined

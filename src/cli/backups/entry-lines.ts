@@ -1,6 +1,5 @@
-// Lines of JSON that each hold one key with its value, as `export` writes them and people edit them. Whatever
-// is wrong with a line is told with its column. Must never take a line for something else than it says: no
-// field that is misspelt, nothing that is there twice.
+// Parses the JSON lines of `export` and `import`, each with one key and value. Users edit these files, so
+// errors give the column, and unknown or duplicate fields are rejected rather than ignored.
 
 import { Buffer } from 'node:buffer';
 import { keyOf, valueOf } from '../../client/arguments.js';
@@ -9,11 +8,11 @@ import { KvorumError } from '../../client/index.js';
 export interface EntryLine {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** When the key was written that the line was made of; `undefined`: it does not say. */
+  /** The key's `modRevision` at export time, if the line has one. */
   readonly modRevision: number | undefined;
 }
 
-/** What is wrong, and where in the line; columns count from 1. */
+/** An error in a line. Columns count from 1. */
 export class LineFault extends Error {
   override readonly name = 'LineFault';
   readonly column: number;
@@ -30,7 +29,7 @@ const fieldNames = [
   'value',
   'valueBase64',
   'modRevision',
-  // What `range --json` says besides: of no use here.
+  // `range --json` also prints these. They are accepted and ignored.
   'createRevision',
   'version',
   'leaseId',
@@ -39,7 +38,7 @@ type FieldName = (typeof fieldNames)[number];
 
 interface Field {
   readonly value: unknown;
-  /** Of the value. */
+  /** The column where the value starts. */
   readonly column: number;
 }
 
@@ -65,7 +64,7 @@ function isRevision(value: unknown): boolean {
   return Number.isSafeInteger(value) && (value as number) >= 1;
 }
 
-/** Of `key` or `keyBase64`. `check`: throws what is wrong with the bytes. */
+/** Decodes the field `name` or its base64 variant. `check` throws if the bytes are invalid. */
 function bytesOf(
   fields: ReadonlyMap<FieldName, Field>,
   name: 'key' | 'value',
@@ -95,7 +94,7 @@ function bytesOf(
   return bytes;
 }
 
-/** An object of text, numbers and the like, on one line. */
+/** Parses one line that contains a flat JSON object. */
 class LineReader {
   private readonly line: string;
   private at = 0;

@@ -1,4 +1,4 @@
-// `kvorum export`: keys with their values as lines of JSON, for people to read, edit and bring back.
+// `kvorum export`: writes keys and values as JSON lines, which users can read, edit and import.
 
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
 import { jsonOf } from '../terminal/escapes.js';
@@ -8,16 +8,16 @@ import { WholeFile } from './whole-file.js';
 export interface ExportOptions {
   readonly range: RangeSelection | undefined;
   readonly revision: number | undefined;
-  /** Keys that end with a lease too. */
+  /** Include keys that are attached to a lease. */
   readonly leased: boolean;
-  /** `undefined`, `-`: stdout. */
+  /** `undefined` or `-` means stdout. */
   readonly file: string | undefined;
   readonly json: boolean;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
 
-/** Lines that are written at once, characters. */
+/** Output is written in chunks of about this many characters. */
 const pieceLength = 65_536;
 
 export async function exportEntries(client: KvorumClient, options: ExportOptions): Promise<void> {

@@ -1,6 +1,6 @@
-// `kvorum import`: writes what lines of JSON say, many keys at once, each once. A key that has its value
-// already is left alone: so what was interrupted is simply begun again, and nobody who watches hears of it
-// twice. Must never write a key that is not what its condition wants at the very moment of the write.
+// `kvorum import`: writes JSON lines to the cluster in batched transactions. Keys that already have their
+// value are skipped, so an interrupted import can be repeated without duplicate watch events. Each condition
+// is checked in the same transaction as its write.
 
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';
@@ -14,9 +14,9 @@ import { raiseOrWarn } from './raise.js';
 import { linesOf } from './text-lines.js';
 
 export interface ImportOptions {
-  /** `-`: stdin. */
+  /** `-` means stdin. */
   readonly file: string;
-  /** Which keys are written: all, those that do not exist, or those that are as they were at the export. */
+  /** Which keys to write: all, those that do not exist, or those that are unmodified since the export. */
   readonly only: 'all' | 'absent' | 'unchanged';
   /** Do not raise the cluster's revision to the newest `modRevision` of the export. */
   readonly keepRevision?: boolean;
@@ -29,23 +29,23 @@ interface NumberedLine extends EntryLine {
   readonly number: number;
 }
 
-/** Written at once, or one larger value. */
+/** Limits of one batch. A larger value gets a batch of its own. */
 const batchKeysMax = 500;
 const batchBytesMax = 524_288;
-/** How often it is looked what became of a batch of which nobody has heard. */
+/** Maximum attempts for a batch whose outcome is unknown. */
 const unknownMax = 10;
 
 interface Counts {
   written: number;
-  /** Had their value already. */
+  /** Keys that already had their value. */
   same: number;
-  /** Their condition did not hold. */
+  /** Keys skipped because their condition did not hold. */
   left: number;
 }
 
 export async function importEntries(client: KvorumClient, options: ImportOptions): Promise<void> {
   const { file, only, json } = options;
-  // What can be read twice is looked through first: then nothing is written before all of it is right.
+  // A regular file can be read twice, so validate all of it before the first write.
   let last = 0;
   let newest = 0;
   if (isFile(file)) {
@@ -75,7 +75,7 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   } finally {
     progress?.end();
   }
-  // Only at the end is the newest revision of a pipe known.
+  // For a pipe, the newest revision is known only at the end.
   if (raised.warning !== undefined) say(raised.warning);
   if (json) await writeJson(counts);
   else await writeLine(wordsOf(counts, only));
@@ -150,7 +150,7 @@ async function writeBatch(
       if (!json) for (const key of done.leftKeys) say(`skipped: ${escapeKey(key)}`);
       return;
     } catch (error) {
-      // Looking again tells what became of it: what was written has its value.
+      // A retry is safe: it reads the keys again and skips those that were written.
       const isUnknown = KvorumError.is(error) && error.outcome === 'unknown' && !signal.aborted;
       if (!isUnknown || time >= unknownMax) throw error;
     }
@@ -163,7 +163,7 @@ async function* batchesOf(entries: AsyncIterable<NumberedLine>): AsyncGenerator<
   for await (const entry of entries) {
     const name = Buffer.from(entry.key).toString('latin1');
     const isFull = batch.size >= batchKeysMax || bytes + entry.value.length > batchBytesMax;
-    // A transaction writes no key twice; the last line counts.
+    // A transaction cannot write a key twice. A duplicate starts a new batch, so the last line wins.
     if (batch.size > 0 && (isFull || batch.has(name))) {
       yield [...batch.values()];
       batch = new Map();
@@ -177,7 +177,7 @@ async function* batchesOf(entries: AsyncIterable<NumberedLine>): AsyncGenerator<
 
 async function* entriesOf({ file, only, signal }: ImportOptions): AsyncGenerator<NumberedLine, void> {
   const name = nameOf(file);
-  // A terminal or a pipe may never bring another line.
+  // A terminal or pipe may block forever, so the read must be abortable.
   const source = addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
   let number = 0;
   for await (const line of linesOf(source, name)) {
@@ -197,7 +197,7 @@ async function* entriesOf({ file, only, signal }: ImportOptions): AsyncGenerator
   }
 }
 
-/** Not a pipe, which is empty once it was read. */
+/** Whether this is a regular file, which unlike a pipe can be read twice. */
 function isFile(file: string): boolean {
   return file !== '-' && statSync(file, { throwIfNoEntry: false })?.isFile() === true;
 }

@@ -1,4 +1,5 @@
-// `kvorum backup verify` and `kvorum backup inspect`: what a file holds, and whether all of it is there.
+// `kvorum backup verify` and `kvorum backup inspect`: show the metadata of backup files and check their
+// integrity.
 
 import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -19,7 +20,7 @@ export interface VerifyFlags extends InspectFlags {
   readonly rehearse?: string;
 }
 
-/** Every byte of each is compared with its check; `rehearse`: and each is restored, in that folder. */
+/** Verifies the checksums of each file. With `rehearse`, also test-restores it in that directory. */
 export async function verify(files: readonly string[], flags: VerifyFlags): Promise<void> {
   const { json = false, rehearse } = flags;
   if (rehearse !== undefined && !existsSync(rehearse)) {
@@ -34,7 +35,7 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
       if (rehearse !== undefined && !(await rehearseIn(rehearse, file, json))) return;
       whole.push(backup);
     } catch (error) {
-      // Of several the others may be what is needed.
+      // Continue with the other files: one of them may be the backup that is needed.
       if (files.length === 1 || !KvorumError.is(error)) throw error;
       say(`error: ${error.message}`);
       process.exitCode = exitCodes.failure;
@@ -46,10 +47,10 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
   await writeLine(`${words}${rehearse === undefined ? '' : ' and can be restored'}`);
 }
 
-/** False: the user has ended it. */
+/** Returns false if the user interrupted the restore. */
 async function rehearseIn(folder: string, file: string, json: boolean): Promise<boolean> {
   const { rehearseRestore } = await import('../../server/backup/rehearsal.js');
-  // LevelDB makes its files by the process's rules.
+  // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   const bytes = await sizeOf(file);
   let read = 0;
@@ -77,7 +78,7 @@ function bytesOf(file: string): AsyncIterable<Uint8Array> {
   return createReadStream(file, { highWaterMark: 1_048_576 }) as AsyncIterable<Buffer>;
 }
 
-/** Reads what each says of itself, however large it is. */
+/** Reads only the header of each file. */
 export async function inspect(files: readonly string[], { json = false }: InspectFlags): Promise<void> {
   const backups: ReadBackup[] = [];
   for (const file of files) backups.push(await readBackup(file, false, false));
@@ -96,7 +97,7 @@ async function tell(backups: readonly ReadBackup[], json: boolean): Promise<void
   }
 }
 
-/** Through its header, or through its end. Throws `CORRUPT` and `FORMAT`, naming the file. */
+/** Reads the header, or with `isWhole` the entire file. Throws `CORRUPT` or `FORMAT` with the file name. */
 async function readBackup(file: string, isWhole: boolean, isShown: boolean): Promise<ReadBackup> {
   const bytes = await sizeOf(file);
   const decoder = new BackupDecoder();

@@ -1,11 +1,11 @@
-// Which of several backups of one cluster holds the most: by the last entry of its log, as members are
-// compared in an election. Of those whose majority is lost it is the one to restore.
+// Ranks backups of one cluster by their last log entry, as Raft compares candidates in an election. After the
+// loss of a majority, the highest-ranked backup is the one to restore.
 
 import type { BackupHeader } from '../../client/index.js';
 import { fitColumns, outputWidth } from '../terminal/output.js';
 import { clusterOf, dateOf, type ReadBackup } from './description.js';
 
-/** For each cluster its backups, the best one first: those of different clusters cannot be compared. */
+/** Groups backups by cluster, the most up-to-date first. Backups of different clusters are not comparable. */
 export function ranked<Backup extends Pick<ReadBackup, 'header'>>(backups: readonly Backup[]): Backup[][] {
   const byCluster = new Map<string, Backup[]>();
   for (const backup of backups) {
@@ -15,12 +15,12 @@ export function ranked<Backup extends Pick<ReadBackup, 'header'>>(backups: reado
   return [...byCluster.values()].map((ofOne) => ofOne.sort((a, b) => compare(b.header, a.header)));
 }
 
-/** Above 0: `a` holds more than `b`. */
+/** Positive if `a` is more up to date than `b`. */
 function compare(a: BackupHeader, b: BackupHeader): number {
   return a.term - b.term || a.index - b.index || Number(b.currentOnly) - Number(a.currentOnly);
 }
 
-/** For people, of two or more that are ranked. */
+/** Formats the ranking of two or more backups. */
 export function rankingLines(clusters: readonly (readonly ReadBackup[])[]): string[] {
   return clusters.flatMap((backups, at) => {
     const [best] = backups;

@@ -1,5 +1,5 @@
-// `kvorum backup save`: takes a backup from a node, or from the folder of one that is stopped, to a file or
-// to stdout. What is written was read back from its own bytes; and a file is there whole or not at all.
+// `kvorum backup save`: writes a backup of a running node, or of a stopped node's data directory, to a file
+// or stdout. The bytes are verified as they are written, and the file appears atomically.
 
 import { createHash, randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
@@ -16,21 +16,21 @@ import { bar, Progress } from '../terminal/progress.js';
 import { backupToJson, contentsOf } from './description.js';
 import { WholeFile } from './whole-file.js';
 
-/** Where a backup comes from. */
+/** The byte stream of a backup, with its header. */
 export interface BackupSource extends AsyncIterable<Uint8Array> {
   readonly header: BackupHeader;
 }
 
 export interface SaveOptions {
-  /** `-`: stdout; `undefined`: a name by cluster and date. */
+  /** `-` means stdout. The default is a name made from the cluster and the date. */
   readonly file: string | undefined;
-  /** Bytes a second, as they come from the node. */
+  /** Maximum bytes per second to read from the node. */
   readonly rateLimit: number | undefined;
   readonly json: boolean;
   readonly signal: AbortSignal;
 }
 
-/** Throws `UsageError` for a target that cannot be one, before anything is asked of a node. */
+/** Throws `UsageError` if the backup would go to a terminal. Called before any request is sent. */
 export function checkTarget(file: string | undefined): void {
   if (file === '-' && process.stdout.isTTY) {
     throw new UsageError('cannot write a binary backup to a terminal: give a file name, or pipe the output');
@@ -57,15 +57,15 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const words =
     `${isFile ? path : 'stdout'}: revision ${header.revision} from node ${header.nodeId}, ` +
     `${contentsOf(totals)}; the file has ${formatBytes(bytes)}`;
-  // Stdout has the backup itself.
+  // The backup itself is on stdout, so report on stderr.
   if (!isFile) return say(json ? jsonOf(report) : words);
   await (json ? writeJson(report) : writeLine(words)).catch((error: unknown) => {
-    // The file is whole, whether or not anybody listens.
+    // The file is complete, so a closed stdout is not a failure.
     if (!KvorumError.is(error) || error.details['errno'] !== 'EPIPE') throw error;
   });
 }
 
-/** Of a node that is stopped. What the copy of its store takes is given back in any case. */
+/** Backs up the data directory of a stopped node. The temporary copy of its store is always removed. */
 export async function saveFolder(
   dataDirectory: string,
   currentOnly: boolean,
@@ -74,7 +74,7 @@ export async function saveFolder(
   const { openFolderBackup } = await import('../../server/backup/folder.js');
   const { file = 'kvorum', json } = options;
   const scratchDirectory = scratchOf(file, dataDirectory);
-  // LevelDB makes its files by the process's rules.
+  // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   if (!json) say(`reading ${dataDirectory} to the end of its log`);
   await using source = await openFolderBackup({ dataDirectory, scratchDirectory, currentOnly });
@@ -88,8 +88,9 @@ export async function saveFolder(
 }
 
 /**
- * Where the copy of a store is made. Beside a file it is named by the data folder, which one run at a time
- * can lock: runs for other folders leave it alone, and the next for this one removes what a killed one left.
+ * The directory for the temporary copy of the store. Next to an output file, its name is derived from the
+ * data directory, which only one run can lock. Runs for other directories therefore do not touch it, and the
+ * next run for this one removes what a killed run left.
  */
 function scratchOf(file: string, dataDirectory: string): string {
   if (file === '-') return join(tmpdir(), `kvorum-backup-${randomUUID()}`);
@@ -97,7 +98,7 @@ function scratchOf(file: string, dataDirectory: string): string {
 }
 
 interface Saved {
-  /** Written. */
+  /** Bytes written. */
   readonly bytes: number;
   readonly totals: BackupTotals;
 }
@@ -119,7 +120,7 @@ async function copy(
     : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
   try {
     for await (const given of source) {
-      // A folder goes on giving, whatever the user wants.
+      // A source that reads a data directory does not observe the signal itself.
       signal.throwIfAborted();
       for (const frame of decoder.check(given)) {
         for (const packed of await packer.pack(frame)) {
@@ -139,8 +140,8 @@ async function copy(
 }
 
 /**
- * Such as `shop-2026-01-31T120000Z.backup`, in the current folder. That of a data folder names its node too:
- * several are saved in the same second, and differ.
+ * For example `shop-2026-01-31T120000Z.backup`. A backup of a data directory also includes the node ID,
+ * because different nodes may be saved in the same second.
  */
 function defaultName({ clusterName, clusterId, savedMs, source, nodeId }: BackupHeader): string {
   const date = new Date(savedMs)

@@ -1,15 +1,15 @@
-// The lines of a text that may be longer than memory. Errors name the file and the line.
+// Streams the lines of a text that may not fit in memory. Errors include the file name and line number.
 
 import { UsageError } from '../terminal/exit-codes.js';
 
 /**
- * Room for the largest key and value, every byte as six characters. Not much more: at 8 MiB of text the
- * pattern of entry-lines.ts runs out of stack.
+ * Fits the largest key and value with every byte escaped as six characters. It cannot be much higher: at 8
+ * MiB the string pattern in entry-lines.ts overflows the stack.
  */
 const lineBytesMax = 7 * 1_048_576;
 const lineFeed = 0x0a;
 
-/** Without their ends. Throws `UsageError` for what cannot be read, or is no text in UTF-8. */
+/** Yields lines without their line feed. Throws `UsageError` on a read error or invalid UTF-8. */
 export async function* linesOf(source: AsyncIterable<unknown>, name: string): AsyncGenerator<string, void> {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   let number = 0;

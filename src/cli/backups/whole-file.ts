@@ -1,5 +1,5 @@
-// A file that is there whole or not at all: written beside its name, synced, and only then given it. What an
-// earlier run has left beside it is replaced. Errors name the file and what the system says.
+// Writes a file atomically: to a temporary file, which is synced and then renamed. A temporary file left by
+// an earlier run is replaced. Errors include the path and the system error.
 
 import { lstat, open, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -15,9 +15,9 @@ export class WholeFile {
     this.#handle = handle;
   }
 
-  /** For this account alone. Throws `UsageError` when it cannot be made. */
+  /** Creates the temporary file, accessible only to its owner. Throws `UsageError` on failure. */
   static async create(path: string): Promise<WholeFile> {
-    // The name is given to a new file: a device, a pipe or a link would be gone, and its reader get nothing.
+    // The rename would replace a device, pipe or symlink instead of writing to it.
     if ((await lstat(path).catch(() => undefined))?.isFile() === false) {
       throw new UsageError(
         `cannot write ${path}: it is not a regular file; give a regular file, or - for stdout`,
@@ -35,7 +35,7 @@ export class WholeFile {
     await this.#attempt(() => this.#handle.writeFile(bytes));
   }
 
-  /** The file is whole: from now on it has its name, whatever happens. */
+  /** Syncs the file and durably renames it to its final name. */
   async finish(): Promise<void> {
     await this.#attempt(async () => {
       await this.#handle.sync();
@@ -46,14 +46,14 @@ export class WholeFile {
     });
   }
 
-  /** Leaves nothing behind. */
+  /** Closes and removes the temporary file. */
   async discard(): Promise<void> {
     const isOwn = await this.#isOwn().catch(() => false);
     await this.#handle.close().catch(() => undefined);
     if (isOwn) await rm(partOf(this.#path), { force: true });
   }
 
-  /** Another run may have removed what this one writes, and begun anew. */
+  /** Whether the temporary path still refers to this file. Another run may have replaced it. */
   async #isOwn(): Promise<boolean> {
     const [own, found] = await Promise.all([this.#handle.stat(), stat(partOf(this.#path))]);
     return own.ino === found.ino;
@@ -76,7 +76,7 @@ function partOf(path: string): string {
 }
 
 async function syncFolder(path: string): Promise<void> {
-  // Windows has no such thing.
+  // Windows cannot sync a directory.
   if (process.platform === 'win32') return;
   const folder = await open(path, 'r');
   try {

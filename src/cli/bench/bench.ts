@@ -1,5 +1,5 @@
-// `kvorum bench`: writes and reads against a cluster, by default one of its own that it starts in a temporary
-// folder and removes again. Figures go to stdout, what happens meanwhile to stderr.
+// `kvorum bench`: measures reads and writes against a cluster, by default a temporary local one. Results go
+// to stdout and progress to stderr.
 
 import { Option, type Command } from 'commander';
 import { defaultCallTimeoutMs } from '../../client/engine/limits.js';
@@ -58,7 +58,7 @@ interface BenchFlags {
 }
 
 const endless = Number.POSITIVE_INFINITY;
-/** Of values that are under way at any time while the key space is filled. */
+/** Limit on the bytes of values in flight while the key space is filled. */
 const fillBytesMax = 8 * 1_048_576;
 
 export function addBenchCommand(program: Command): void {
@@ -98,7 +98,7 @@ export function addBenchCommand(program: Command): void {
     .action(runBench);
 }
 
-/** What is asked of the cluster. */
+/** The options that define the workload. */
 function workloadOptions(): Option[] {
   const whole = (flags: string, words: string, preset: number, least: number, most: number): Option =>
     new Option(flags, words).argParser(integerParser(least, most)).default(preset);

@@ -1,12 +1,11 @@
-// `kvorum bench --failover`: how long writes stand still when the leader is killed, and when it is told to
-// stop.
+// `kvorum bench --failover`: measures how long writes stall when the leader is killed or stopped gracefully.
 
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import { benchKey } from './keys.js';
 import type { LocalCluster } from '../local-cluster.js';
 
 export interface FailoverOptions {
-  /** Writers in closed loops, 1 or more. */
+  /** Number of closed-loop writers, at least 1. */
   readonly writers: number;
   readonly rounds: number;
   readonly keys: number;
@@ -20,18 +19,17 @@ export interface FailoverResult {
   readonly leader: string;
   /** Longest time between two acknowledgements, of any writer, that ended after the event. */
   readonly longestGapMs: number;
-  /** Longest time from sending to acknowledgement of a single write that was answered after the event. */
+  /** Longest latency of a single write that was acknowledged after the event. */
   readonly longestWriteMs: number;
   readonly failedWrites: number;
 }
 
-/** Before the event, and after it once writes go on again. */
+/** How long writes run before and after the event. */
 const observeMs = 2_000;
 const recoverTimeoutMs = 60_000;
 
 /**
- * Kills and stops the leader in turn, `rounds` times each, under write load. The node is started again each
- * time.
+ * Alternately kills and stops the leader under write load, `rounds` times each, and restarts it each time.
  */
 export async function runFailover(
   cluster: LocalCluster,
@@ -61,7 +59,7 @@ export async function runFailover(
   return results;
 }
 
-/** Writers that note when they were answered. Everything before `mark` is warm-up. */
+/** Closed-loop writers that record their acknowledgement times. Everything before `mark` is warm-up. */
 class Writers {
   private running = true;
   private marked = false;
@@ -84,7 +82,7 @@ class Writers {
     this.marked = true;
   }
 
-  /** The figures since `mark`, once every write under way has been answered. */
+  /** Waits for the writes in flight, and returns the stats since `mark`. */
   async stop(): Promise<{ longestGapMs: number; longestWriteMs: number; failedWrites: number }> {
     this.running = false;
     await Promise.all(this.loops);

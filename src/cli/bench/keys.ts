@@ -1,25 +1,27 @@
-// Which key a request of `kvorum bench` is for.
+// Key distributions for `kvorum bench`.
 
 import { assertNever } from '../../base/assert.js';
 
 /**
- * `sequential`: one after the other, round and round. `uniform`: any, equally likely. `zipfian`: few keys get
- * most requests, as in YCSB (exponent 0.99): the k-th hottest is asked for k^0.99 times less often than the
- * hottest.
+ * `sequential`: round-robin. `uniform`: all keys are equally likely. `zipfian`: as in YCSB (exponent 0.99),
+ * the k-th hottest key is requested k^0.99 times less often than the hottest.
  */
 export const keyDistributions = ['sequential', 'uniform', 'zipfian'] as const;
 export type KeyDistribution = (typeof keyDistributions)[number];
 
 const zipfianExponent = 0.99;
-/** A prime: hot keys stand apart from each other, as far as the key space is no multiple of it. */
+/** A prime that spreads the hot keys over the key space, unless its size is a multiple of it. */
 const stride = 1_000_003;
 
-/** The name of a key; the same for etcd in test/bench. */
+/** The key for an index. The etcd comparison in test/bench uses the same keys. */
 export function benchKey(index: number): string {
   return `bench/${String(index).padStart(8, '0')}`;
 }
 
-/** Chooses the key for the i-th request, from 0 to below `keys`. `random` gives numbers from 0 to below 1. */
+/**
+ * Returns a function that maps a request number to a key index in [0, `keys`). `random` returns numbers in
+ * [0, 1).
+ */
 export function keyChooser(
   distribution: KeyDistribution,
   keys: number,
@@ -41,9 +43,8 @@ export function keyChooser(
 }
 
 /**
- * Ranks from 1 to `count` with a likelihood of rank^-exponent, by rejection-inversion (Hörmann and
- * Derflinger, 1996): exact, and without a table however many keys there are. The exponent is above 0 and not
- * 1.
+ * Samples ranks from 1 to `count` with probability proportional to rank^-exponent, by rejection-inversion
+ * (Hörmann and Derflinger, 1996), which is exact and needs no table. The exponent must be positive and not 1.
  */
 function zipfianRank(count: number, exponent: number, random: () => number): () => number {
   const rest = 1 - exponent;

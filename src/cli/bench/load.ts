@@ -1,7 +1,6 @@
-// The load of `kvorum bench`. Closed loop: each simulated client sends its next request when the last one was
-// answered. Open loop: requests are due at a fixed rate, whatever the cluster does, and each one's latency
-// counts from the moment it was due. A cluster that stands still for a second is seen by all who would have
-// asked meanwhile ("coordinated omission" is to leave them out).
+// The load generator of `kvorum bench`. In a closed loop, each simulated client sends its next request after
+// the previous response. In an open loop, requests are scheduled at a fixed rate and latency is measured from
+// the scheduled time, which avoids coordinated omission.
 
 import { createHistogram } from 'node:perf_hooks';
 import { assertNever, defined } from '../../base/assert.js';
@@ -9,17 +8,17 @@ import { KvorumError, type KvorumClient, type TransactionFunction } from '../../
 import { benchKey, keyChooser, type KeyDistribution } from './keys.js';
 
 /**
- * `put`; `get`: linearizable; `lease`: of the level `leaderLease`; `stale`: serializable, from any node;
- * `mixed`: linearizable gets and puts; `txn`: one compare and two puts; `transact`: a function that reads two
- * keys and writes both.
+ * `get` is linearizable, `lease` is a `leaderLease` read, and `stale` is a serializable read from any node.
+ * `mixed` is linearizable gets and puts. `txn` is one compare and two puts. `transact` reads two keys and
+ * writes both.
  */
 export const benchOperations = ['put', 'get', 'lease', 'stale', 'mixed', 'txn', 'transact'] as const;
 export type BenchOperation = (typeof benchOperations)[number];
 
-/** Who is asked: a kvorum client, or one of another system that does the same; not all have transactions. */
+/** The client under test: kvorum's, or an adapter for another system. Transactions are optional. */
 export interface LoadClient {
   put(key: string, value: string, options: { readonly timeoutMs: number }): Promise<unknown>;
-  /** Linearizable unless it says otherwise. */
+  /** Linearizable unless `consistency` is given. */
   get(
     key: string,
     options: {
@@ -32,26 +31,26 @@ export interface LoadClient {
   readonly transact?: KvorumClient['transact'];
 }
 
-/** What makes two runs comparable. */
+/** The parameters that must match for two runs to be comparable. */
 export interface Workload {
   readonly operation: BenchOperation;
-  /** Closed loop: requests under way at any time. Open loop: the most there may be. 1 or more. */
+  /** Requests in flight: the exact number in a closed loop, the maximum in an open loop. At least 1. */
   readonly clients: number;
   readonly valueBytes: number;
   readonly distribution: KeyDistribution;
-  /** Of `mixed`: how many of a hundred requests are gets. */
+  /** For `mixed`: the percentage of gets. */
   readonly readPercent?: number;
-  /** Requests per second of an open loop; a closed loop without. */
+  /** Requests per second of an open loop. If absent, the loop is closed. */
   readonly rate?: number;
 }
 
 export interface LoadOptions {
   /** Size of the key space, 1 or more. */
   readonly keys: number;
-  /** When to stop: after this many requests, or after this long; at least one of the two is finite. */
+  /** The run stops after this many requests or after `durationMs`. At least one of the two must be finite. */
   readonly operationsMax: number;
   readonly durationMs: number;
-  /** Deadline of one request, and how long nothing may be answered at all. */
+  /** The timeout of one request, and the longest time allowed without any success. */
   readonly timeoutMs: number;
 }
 
@@ -59,7 +58,8 @@ export interface LoadResult extends Workload {
   readonly operations: number;
   readonly failed: number;
   /**
-   * Open loop: due, and not sent in time because too many were under way. Their latency counts up to the end.
+   * Open loop: requests that were due but never sent, because too many were in flight. Their latency is
+   * counted up to the end of the run.
    */
   readonly unsent: number;
   readonly seconds: number;
@@ -79,13 +79,13 @@ export interface LoadCounter {
 
 /** An open loop ends early when this many requests are overdue: the cluster will never keep up. */
 const overdueMax = 1_000_000;
-/** Timers are no finer: what is due sooner is sent at once, and counts from then. */
+/** Timer resolution. A request that is due sooner is sent immediately and timed from then. */
 const timerMs = 1;
 
 /**
- * Runs one workload over the connections, dealt out evenly. `counter` is updated while it runs. A failed
- * request is counted and its loop goes on, until none was answered for `timeoutMs`: then the last error is
- * thrown, because what runs into the void measures nothing. An error that is not kvorum's is thrown at once.
+ * Runs one workload, spread evenly over the connections, and updates `counter` as it goes. Failed requests
+ * are counted and the run continues. If none succeeds for `timeoutMs`, the last error is thrown, because the
+ * results would be meaningless. Any error other than a `KvorumError` is thrown immediately.
  */
 export async function runLoad(
   connections: readonly LoadClient[],
@@ -171,9 +171,7 @@ class Load {
     };
   }
 
-  /**
-   * When a request is to be sent: at its time in an open loop, in a closed one as soon as a client is free.
-   */
+  /** When to send a request: at its scheduled time in an open loop, immediately in a closed loop. */
   private dueAt(request: number): number {
     const { rate } = this.workload;
     if (rate === undefined) return performance.now();
@@ -257,7 +255,7 @@ class Load {
   }
 }
 
-/** Why a load ended before its time. Keeps the code, and with it the exit code, of the last failure. */
+/** The error for a run in which nothing succeeds. It keeps the last failure's code, and so its exit code. */
 function silence({ operation, clients }: Workload, timeoutMs: number, cause: KvorumError): KvorumError {
   const who = clients === 1 ? 'one client' : `${clients} clients`;
   const message = `no request succeeded for ${timeoutMs / 1_000} s while ${who} sent ${operation}; the last error: ${cause.message}`;

@@ -1,4 +1,4 @@
-// The cluster that `kvorum bench` starts when it is given none.
+// The temporary cluster that `kvorum bench` starts when `--endpoints` is not given.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,20 +16,17 @@ export interface OwnCluster {
 
 export interface OwnClusterOptions {
   readonly nodes: number;
-  /** What will be asked of it. */
+  /** The operations that will be measured. */
   readonly ops: readonly BenchOperation[];
-  /** With certificates. */
+  /** Use mutual TLS. */
   readonly tls?: boolean;
-  /** Where its temporary folder is made. */
+  /** The parent of the temporary directory. */
   readonly dataDir?: string;
-  /** Nodes are killed on purpose: what the others say about it is of no interest. */
+  /** Nodes will be killed on purpose, so suppress the warnings of the others. */
   readonly failover?: boolean;
 }
 
-/**
- * Starts a cluster in a new temporary folder. It ends with this process, whatever ends it; so does its
- * folder.
- */
+/** Starts a cluster in a new temporary directory. Both are removed when this process exits. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<OwnCluster> {
   const directory = mkdtempSync(join(options.dataDir ?? tmpdir(), 'kvorum-bench-'));
   const remove = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 5 });

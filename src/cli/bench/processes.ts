@@ -1,5 +1,5 @@
-// What the processes of a measured cluster cost: processor time and memory, where the system tells (Linux)
-// and the process is on this machine.
+// Measures the CPU time and memory of a benchmarked cluster's processes. Works only for local processes on
+// Linux.
 
 import { readFileSync } from 'node:fs';
 import type { KvorumClient } from '../../client/index.js';
@@ -9,13 +9,11 @@ export interface ProcessMemory {
   readonly rssAnonBytes: number;
 }
 
-/** Processor time for each answered request, of all threads. */
+/** CPU time per successful request, over all threads. */
 export interface ProcessorUse {
-  /**
-   * Of all measured processes together: what to compare between two versions. 0 when nothing was answered.
-   */
+  /** The total of all measured processes, for comparing versions. 0 if no request succeeded. */
   readonly processorMicroseconds: number;
-  /** Of each process: a node's id, or `bench` for the load generator itself. */
+  /** Per process, by node ID, or `bench` for the load generator. */
   readonly processorMicrosecondsOf: Readonly<Record<string, number>>;
 }
 
@@ -24,7 +22,7 @@ export interface NodeProcess {
   readonly pid: number;
 }
 
-/** `/proc/PID/stat` counts in these, on every processor that Node runs on. */
+/** The unit of `/proc/PID/stat` (USER_HZ), on every architecture that Node supports. */
 const ticksPerSecond = 100;
 
 /** The nodes that run on this machine. */
@@ -42,7 +40,7 @@ export function memoryOf(processes: readonly NodeProcess[]): ProcessMemory[] {
   });
 }
 
-/** Measures processor time from its making on. */
+/** Measures CPU time from its construction. */
 export class ProcessorMeter {
   private readonly processes: readonly NodeProcess[];
   private readonly before: ReadonlyMap<string, number>;
@@ -53,7 +51,7 @@ export class ProcessorMeter {
     this.before = processorMicroseconds(processes);
   }
 
-  /** What was used since, divided by `operations`. */
+  /** The CPU time since construction, divided by `operations`. */
   read(operations: number): ProcessorUse {
     if (operations === 0) return { processorMicroseconds: 0, processorMicrosecondsOf: {} };
     const { user, system } = process.cpuUsage(this.ownBefore);
@@ -77,8 +75,8 @@ export class ProcessorMeter {
 function processorMicroseconds(processes: readonly NodeProcess[]): Map<string, number> {
   const times = new Map<string, number>();
   for (const { id, pid } of processes) {
-    // The second field is the program's name, in parentheses, with anything in it; user and system time are
-    // the fields 14 and 15.
+    // The second field is the program name in parentheses, and may contain any character. User and system
+    // time are fields 14 and 15.
     const stat = readProcess(pid, 'stat');
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const ticks = Number(fields[11]) + Number(fields[12]);
@@ -87,7 +85,7 @@ function processorMicroseconds(processes: readonly NodeProcess[]): Map<string, n
   return times;
 }
 
-/** A file of /proc; empty where there is none. */
+/** Reads a file in /proc. Returns an empty string if it is unavailable. */
 function readProcess(pid: number, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');

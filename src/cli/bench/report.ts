@@ -1,5 +1,4 @@
-// What `kvorum bench` found: the document of `--json`, the same as tables, and the comparison of two
-// documents.
+// The results of `kvorum bench`: the JSON document, its table form, and the comparison of two runs.
 
 import { readFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
@@ -20,7 +19,7 @@ export interface BenchReport {
   readonly comparison?: readonly Comparison[];
 }
 
-/** One workload then and now. Ratios are now through then. */
+/** One workload in two runs. Each ratio is the current value divided by the earlier one. */
 export interface Comparison extends Workload {
   readonly before: BenchResult;
   readonly rateRatio: number;
@@ -42,7 +41,7 @@ export function describeMachine(): BenchReport['machine'] {
 /** What a comparison needs of an earlier run. */
 export type EarlierReport = Pick<BenchReport, 'machine' | 'settings' | 'results'>;
 
-/** An earlier document of `--json`. Throws `UsageError` when the file holds something else. */
+/** Reads the `--json` output of an earlier run. Throws `UsageError` if the file is not such a report. */
 export function readReport(path: string): EarlierReport {
   const refuse = (reason: string): UsageError =>
     new UsageError(`--compare: ${path} ${reason}; give the output of "kvorum bench --json"`);
@@ -64,7 +63,7 @@ export function readReport(path: string): EarlierReport {
   return { machine, settings, results };
 }
 
-/** Every workload that both have. */
+/** Compares every workload that both runs contain. */
 export function compareReports(before: EarlierReport, now: BenchReport): Comparison[] {
   return now.results.flatMap((result) => {
     const earlier = before.results.find((candidate) => keyOf(candidate) === keyOf(result));
@@ -81,7 +80,7 @@ export function compareReports(before: EarlierReport, now: BenchReport): Compari
   });
 }
 
-/** What differs between the two beside the code: then the ratios say little. */
+/** Lists differences in machine and settings, which make the ratios less meaningful. */
 export function differences(before: EarlierReport, now: BenchReport): string[] {
   return (['machine', 'settings'] as const).flatMap((part) =>
     Object.entries(now[part]).flatMap(([name, value]) => {
@@ -162,7 +161,7 @@ function comparisonLines(comparison: readonly Comparison[]): string[] {
   return alignColumns([head, ...rows], [1, 2, 3, 4, 5]);
 }
 
-/** A workload in words, short enough for a column. */
+/** A short label for a workload. */
 export function operationName({ operation, distribution, readPercent, rate }: Workload): string {
   const mix = readPercent === undefined ? '' : ` ${readPercent}/${100 - readPercent}`;
   const keys = distribution === 'sequential' ? '' : ` ${distribution}`;
@@ -184,7 +183,7 @@ const keyOf = (workload: Workload): string => JSON.stringify(workloadOf(workload
 
 const ratio = (now: number, before: number): number => Number((now / before).toFixed(3));
 
-/** As `412 = bench 80 + n1 150 + …`. */
+/** For example `412 = bench 80 + n1 150 + …`. */
 function processorCell({ processorMicroseconds, processorMicrosecondsOf }: BenchResult): string {
   const parts = Object.entries(processorMicrosecondsOf).map(([id, one]) => `${id} ${one.toFixed(0)}`);
   return [processorMicroseconds.toFixed(0), ...(parts.length === 0 ? [] : [parts.join(' + ')])].join(' = ');

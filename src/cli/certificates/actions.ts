@@ -1,4 +1,4 @@
-// What the commands of `kvorum cert` do and print. No key is ever printed.
+// Implements the `kvorum cert` subcommands and their output. Private keys are never printed.
 
 import { basename, dirname } from 'node:path';
 import { assertNever } from '../../base/assert.js';
@@ -102,7 +102,10 @@ export async function rotate({ folder, yes, json }: Flags & { readonly yes?: boo
   await writeLine(next);
 }
 
-/** Nobody can see from here what others use, and who has not seen the end of a step runs it again. */
+/**
+ * Asks for confirmation, because this machine cannot see which certificates others use, and a user who missed
+ * the end of a step may run the command again.
+ */
 async function isConfirmed(step: RotationStep, before: string, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {
     throw new UsageError(`before step ${step} of 3, ${before}: add --yes to confirm`);
@@ -169,7 +172,9 @@ function madeWords({ identity, hosts, file, endsAtMs }: Made): string {
   return `${file}: ${identity}${where}, ${state}`;
 }
 
-/** What is to be done with requests; and a warning where the authority ends before what it has signed. */
+/**
+ * Prints instructions for signing requests, and warns if the CA expires before a certificate that it signed.
+ */
 async function writeNext(folder: string, all: readonly Made[]): Promise<void> {
   const requests = all.filter(({ endsAtMs }) => endsAtMs === undefined).map(({ file }) => basename(file));
   if (requests.length > 0) {
@@ -207,7 +212,7 @@ function renewalWords(renewal: Renewal): string {
 }
 
 interface RotationWords {
-  /** What must be so before the step, if anything. */
+  /** The precondition of the step, if any. */
   readonly before?: string;
   readonly done: string;
   readonly next: string;

@@ -1,4 +1,4 @@
-// The authority of a cluster as a folder has it: made once, and opened to sign.
+// Creates a cluster's certificate authority (CA) in a directory, and loads it to sign certificates.
 
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -21,33 +21,33 @@ import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText } fr
 
 const dayMs = 86_400_000;
 
-/** A certificate is valid at once where a clock is slow by less than this. */
+/** Certificates are backdated by this much to tolerate slow clocks. */
 const slowClockMs = 3_600_000;
 
 export function validFor(days: number, nowMs: number): Validity {
   return { fromMs: nowMs - slowClockMs, toMs: nowMs + days * dayMs };
 }
 
-/** From now on for as long as the certificate was when it was new. */
+/** A validity period that starts now and has the same length as the certificate's. */
 export function validAgain({ validFrom, validTo }: X509Certificate, nowMs: number): Validity {
   const fromMs = nowMs - slowClockMs;
   return { fromMs, toMs: fromMs + Date.parse(validTo) - Date.parse(validFrom) };
 }
 
-/** Whole days, the last one counted; below 0 once it has ended. */
+/** Days until expiry, rounded up. Negative once the certificate has expired. */
 export function daysLeft({ validTo }: X509Certificate, nowMs: number): number {
   const days = (Date.parse(validTo) - nowMs) / dayMs;
   return days < 0 ? Math.floor(days) : Math.ceil(days);
 }
 
-/** For people, in UTC. */
+/** Formats a date in UTC. */
 export function dayOf(time: string | number): string {
   return new Date(time).toISOString().slice(0, 10);
 }
 
 /**
- * Makes the authority of a cluster. Throws `UsageError` when there is one. A key without a certificate is
- * what a crash in between has left: nobody trusts it yet, and it is taken.
+ * Creates a cluster's CA. Throws `UsageError` if one exists. A key without a certificate was left by a crash
+ * and is not trusted anywhere yet, so it is reused.
  */
 export function initAuthority(folder: string, cluster: string, days: number, nowMs: number): void {
   const { authorities, authorityKey } = commonFiles(folder);
@@ -69,7 +69,7 @@ export function pemOf(key: KeyObject): string {
   return key.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
-/** Whom the folder trusts; nobody where it has no `ca.crt`. */
+/** The CAs in the directory's `ca.crt`, or none if that file is missing. */
 export function trustedIn(folder: string): X509Certificate[] {
   const { authorities } = commonFiles(folder);
   return existsSync(authorities) ? readCertificates(readText(authorities)) : [];
@@ -79,19 +79,19 @@ export function hasAuthority(folder: string): boolean {
   return existsSync(commonFiles(folder).authorityKey);
 }
 
-/** Who signs in a folder, and by which rules. */
+/** The CA that signs in a directory, and the checks that it applies. */
 export class Signer {
   readonly authority: Authority;
-  /** Who is trusted: it, and maybe others. */
+  /** All trusted CAs, including the signing one. */
   readonly trusted: readonly X509Certificate[];
-  /** It, and while it is replaced the other one of the same cluster. */
+  /** The signing CA and, during a rotation, the other CA of the same cluster. */
   readonly own: readonly X509Certificate[];
-  /** `undefined`: the authority was made by other tools. */
+  /** `undefined` if the CA was created by another tool. */
   readonly cluster: string | undefined;
   private readonly denied: ReadonlySet<string>;
   private readonly deniedPath: string;
 
-  /** Throws `UsageError` or `CONFIG`, naming the file, for a folder in which nobody can sign. */
+  /** Throws `UsageError` or `CONFIG`, with the file name, if the directory has no usable CA. */
   constructor(folder: string, nowMs: number) {
     const { authorities, authorityKey, denied } = commonFiles(folder);
     if (!existsSync(authorityKey)) {
@@ -127,7 +127,7 @@ export class Signer {
     this.denied = existsSync(denied) ? deniedIn(readText(denied)) : new Set();
   }
 
-  /** Why nobody would trust what is signed for this subject; `undefined`: it can be signed. */
+  /** Why a certificate for this subject would be rejected, or `undefined` if it can be signed. */
   refusalOf({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
     const uri = uriOf(identity);
     if (this.denied.has(uri)) return `${uri} is denied in ${this.deniedPath}`;
@@ -142,7 +142,7 @@ export class Signer {
     return `${uri} belongs to a different cluster than the CA, which belongs to ${this.cluster}`;
   }
 
-  /** PEM. */
+  /** Returns the certificate as PEM. */
   sign(subject: Subject, validity: Validity): string {
     return issue(this.authority, { ...subject, validity });
   }

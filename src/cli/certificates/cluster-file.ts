@@ -1,13 +1,13 @@
-// What certificates take from a cluster file: the name of the cluster, and where its members are reached.
+// Reads what certificates need from a cluster file: the cluster name and the members' hosts.
 
 import { splitAddress } from '../../server/config/address.js';
 import { loadClusterFile } from '../../server/config/cluster-file.js';
 
 export interface ClusterFile {
   readonly path: string;
-  /** `undefined`: the file does not say. */
+  /** `undefined` if the file has no name. */
   readonly name: string | undefined;
-  /** Of each member by its id: the host of its address. */
+  /** The host of each member's address, by node ID. */
   readonly hosts: ReadonlyMap<string, string>;
 }
 

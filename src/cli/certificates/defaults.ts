@@ -1,8 +1,8 @@
-// The numbers that the help of `kvorum cert` names. In a file of their own, since what these commands do is
-// loaded only when one of them runs.
+// Defaults that the help of `kvorum cert` shows. They have their own file because the implementation is
+// loaded only when a command runs.
 
-/** Certificates that end within so many days are renewed without being named. */
+/** `cert renew` without names renews certificates that expire within this many days. */
 export const renewedDays = 60;
 
-/** Certificates that end within so many days are warned of. */
+/** `cert show` warns about certificates that expire within this many days. */
 export const warnedDays = 30;

@@ -1,5 +1,5 @@
-// How the files in a folder of certificates are read and written. After a crash or a power loss at any moment
-// each is there whole, as it was or as it was to be. Errors name the file.
+// Reads and writes the files of a certificate directory. Writes are atomic and durable: after a crash or
+// power loss, each file has either its old or its new content. Errors include the file name.
 
 import { randomBytes, type KeyObject } from 'node:crypto';
 import {
@@ -22,7 +22,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { makeFolder } from '../terminal/folders.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
 
-/** As a command is called again that was called with `--folder`. */
+/** The command line to suggest to the user, with `--folder` unless it is the default. */
 export function commandFor(words: string, folder: string): string {
   if (folder === defaultFolder) return `kvorum cert ${words}`;
   const quoted = /^[\w./-]+$/.test(folder) ? folder : `'${folder.replaceAll("'", "'\\''")}'`;
@@ -32,11 +32,11 @@ export function commandFor(words: string, folder: string): string {
 /** Creates the directory if it is missing, and keeps the keys that will be written to it out of Git. */
 export function prepareKeyDirectory(directory: string): void {
   makeFolder('--folder', directory);
-  // The second pattern is for what a crash leaves of `writeBeside`.
+  // The second pattern matches temporary files that `writeBeside` leaves in a crash.
   ignoreInGit(directory, ['*.key', '*.key.*.tmp']);
 }
 
-/** More than all authorities that a system trusts take. */
+/** Larger than a system's entire CA bundle. */
 const fileBytesMax = 1_048_576;
 
 export function readText(path: string): NamedText {
@@ -57,7 +57,7 @@ export function readKeyFile(path: string): KeyObject {
   );
 }
 
-/** Their names, in order. */
+/** The file names, sorted. */
 export function filesIn(folder: string): string[] {
   return attempt(`read ${folder}`, () => readdirSync(folder).sort());
 }
@@ -66,14 +66,14 @@ const modes = { secret: 0o600, open: 0o644 } as const;
 
 type Secrecy = keyof typeof modes;
 
-/** Throws `UsageError` when there is one: it stays as it is, whoever else writes at the same time. */
+/** Throws `UsageError` if the file exists. Never overwrites it, even with a concurrent writer. */
 export function createFile(path: string, text: string, secrecy: Secrecy): void {
   attempt(`create ${path}`, () => {
     const unfinished = writeBeside(path, text, secrecy);
     try {
       linkSync(unfinished, path);
     } catch (error) {
-      // Some file systems have no links.
+      // Some file systems do not support hard links.
       if ((error as NodeJS.ErrnoException).code === 'EEXIST' || existsSync(path)) throw error;
       renameSync(unfinished, path);
     } finally {
@@ -90,7 +90,7 @@ export function replaceFile(path: string, text: string, secrecy: Secrecy): void 
   });
 }
 
-/** In the place of what is there. */
+/** Replaces `to` if it exists. */
 export function moveFile(from: string, to: string): void {
   attempt(`replace ${to}`, () => {
     renameSync(from, to);
@@ -98,7 +98,7 @@ export function moveFile(from: string, to: string): void {
   });
 }
 
-/** What a crash leaves of it has a name that no other file is looked for by. */
+/** Writes and syncs a temporary file, whose name cannot be mistaken for a key or certificate. */
 function writeBeside(path: string, text: string, secrecy: Secrecy): string {
   const unfinished = `${path}.${randomBytes(4).toString('hex')}.tmp`;
   const file = openSync(unfinished, 'wx', modes[secrecy]);
@@ -115,7 +115,7 @@ function writeBeside(path: string, text: string, secrecy: Secrecy): string {
 }
 
 function syncFolderOf(path: string): void {
-  // Windows cannot; its file systems order changes of names by themselves.
+  // Windows cannot sync a directory. Its file systems order renames themselves.
   if (process.platform === 'win32') return;
   const folder = openSync(dirname(path), 'r');
   try {

@@ -1,4 +1,4 @@
-// What certificates say, for people and programs: those of files, and the one that a running node shows.
+// Describes certificates for `kvorum cert show`, from files or from a running node.
 
 import type { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
@@ -15,32 +15,32 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { daysLeft, trustedIn } from './authority.js';
 import { filesIn, readText } from './files.js';
 
-/** As `--json` prints it. */
+/** The `--json` output for one certificate. */
 export interface CertificateReport {
-  /** Or the address of the node that shows it. */
+  /** The path, or the address of the node that presented the certificate. */
   readonly file: string;
-  /** `null`: it is an authority's, or was made by other tools. */
+  /** `null` for a CA, or for a certificate created by another tool. */
   readonly identity: string | null;
   readonly subject: string;
   readonly issuer: string;
   /**
-   * SHA-256 of the CA that has signed it: while one is replaced the old and the new one have the same name.
-   * `null`: its chain leads to no CA that its directory trusts.
+   * The SHA-256 fingerprint of the signing CA, which distinguishes the old and new CA during a rotation, when
+   * both have the same name. `null` if the chain does not lead to a CA that the directory trusts.
    */
   readonly signedBy: string | null;
   readonly isAuthority: boolean;
   readonly validFrom: string;
   readonly validUntil: string;
-  /** Below 0 once it has ended. */
+  /** Negative once the certificate has expired. */
   readonly daysLeft: number;
   /** SHA-256. */
   readonly fingerprint: string;
-  /** Of the key: denied, no certificate of it is trusted any more. */
+  /** The public key's fingerprint. Denying it revokes every certificate for that key. */
   readonly keyFingerprint: string;
   readonly hosts: readonly string[];
 }
 
-/** Of a file, or of all files of a folder that end in `.crt`. Throws `UsageError` or `CONFIG`. */
+/** Describes a file, or every `.crt` file in a directory. Throws `UsageError` or `CONFIG`. */
 export function certificatesAt(path: string, nowMs: number): CertificateReport[] {
   const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
   if (!isFolder) {
@@ -53,17 +53,17 @@ export function certificatesAt(path: string, nowMs: number): CertificateReport[]
   return files.flatMap((name) => certificatesAt(join(path, name), nowMs));
 }
 
-/** Whether it is no file, and could be the address of a node. */
+/** Whether the text is a valid node address and not an existing path. */
 export function isAddress(text: string): boolean {
   return statSync(text, { throwIfNoEntry: false }) === undefined && addressFault(text) === undefined;
 }
 
-/** How long a node may take to show its certificate. */
+/** Timeout of the TLS handshake. */
 const shownWithinMs = 10_000;
 
 /**
- * What the node at an address shows whoever comes, believed or not. Its authority is looked for in
- * `folder`. Rejects with `UNAVAILABLE` when there is none.
+ * Describes the certificate that a node presents, trusted or not. Its CA is looked up in `folder`. Rejects
+ * with `UNAVAILABLE` if no certificate can be obtained.
  */
 export async function certificateShownAt(
   address: string,
@@ -72,7 +72,7 @@ export async function certificateShownAt(
 ): Promise<CertificateReport> {
   const certificate = await new Promise<X509Certificate>((resolve, reject) => {
     const { host, port } = splitAddress(address);
-    // Nothing is sent that anybody could misuse: it is only looked at.
+    // Skipping verification is safe: no data is sent, and the certificate is only displayed.
     const socket = connect({ host, port, rejectUnauthorized: false, timeout: shownWithinMs });
     const fail = (reason: string): void => {
       socket.destroy();

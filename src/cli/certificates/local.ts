@@ -1,4 +1,4 @@
-// Certificates of a cluster that the command line makes for itself on this machine: made once, and kept with
+// Generates the certificates of a local cluster that the CLI starts. They are created once and stored with
 // its data.
 
 import { existsSync } from 'node:fs';
@@ -8,20 +8,23 @@ import { initAuthority } from './authority.js';
 import { makeCertificates } from './making.js';
 
 const cluster = 'local';
-/** Who connects. */
+/** The name of the client user. */
 const user = 'me';
 const days = 365;
 
 export interface LocalCertificates {
-  /** What the cluster file says of them. */
+  /** The TLS settings for the cluster file. */
   readonly config: Readonly<Record<string, unknown>>;
   /** The files with which a client connects. */
   readonly client: { readonly ca: string; readonly cert: string; readonly key: string };
-  /** The same for commands, and for a node that joins. */
+  /** The same files as environment variables, for commands and joining nodes. */
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** Those in the folder of a cluster, made where they are missing: a first start may have been cut off. */
+/**
+ * Returns the certificates in a cluster's directory. Creates any that are missing, since the first start may
+ * have been interrupted.
+ */
 export function localCertificates(directory: string, nodeIds: readonly string[]): LocalCertificates {
   const folder = join(directory, defaultFolder);
   const ca = commonFiles(folder).authorities;

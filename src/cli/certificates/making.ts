@@ -1,5 +1,5 @@
-// New certificates for nodes and users. Where the authority is it signs them; elsewhere a key is made that
-// stays there, and a request that is signed in the other place.
+// Issues certificates for nodes and users. If the directory has the CA key, they are signed immediately.
+// Otherwise a key and a signing request are created, so that the key never leaves its machine.
 
 import { createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -18,29 +18,29 @@ import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText, rep
 export interface Wanted {
   readonly kind: 'node' | 'user';
   readonly names: readonly string[];
-  /** Of every node among them, beside those of its address and of the machine itself. */
+  /** Hosts for each node, in addition to its address in the cluster file and localhost. */
   readonly hosts: readonly string[];
   readonly cluster: ClusterFile | undefined;
   readonly days: number;
 }
 
-/** What there is now. */
+/** A certificate or signing request that was written. */
 export interface Made {
   readonly identity: string;
   readonly hosts: readonly string[];
-  /** The certificate, or the request for it. */
+  /** The path of the certificate or signing request. */
   readonly file: string;
-  /** Milliseconds since 1970; `undefined`: it is not signed yet. */
+  /** Expiry as Unix time in milliseconds, or `undefined` for a signing request. */
   readonly endsAtMs: number | undefined;
 }
 
-/** At which a node is reached from its own machine. */
+/** Every node certificate includes these loopback hosts. */
 const ownHosts = ['localhost', '127.0.0.1', '::1'];
 
 /**
- * Certificates, or requests where the folder has no authority. Throws `UsageError` or `CONFIG` before
- * anything is written. A key without a certificate is taken as it is: a crash has left it, or its request
- * was never signed.
+ * Creates certificates, or signing requests if the directory has no CA key. Throws `UsageError` or `CONFIG`
+ * before writing anything. An existing key without a certificate is reused: it was left by a crash, or its
+ * request was never signed.
  */
 export function makeCertificates(folder: string, wanted: Wanted, nowMs: number): Made[] {
   const signer = hasAuthority(folder) ? new Signer(folder, nowMs) : undefined;
@@ -70,9 +70,8 @@ export function makeCertificates(folder: string, wanted: Wanted, nowMs: number):
 }
 
 /**
- * Signs requests that were brought here, and puts each certificate beside its request. Throws `UsageError` or
- * `CONFIG` before anything is written. A certificate that is there already is replaced by one for the same
- * key only.
+ * Signs requests and writes each certificate next to its request. Throws `UsageError` or `CONFIG` before
+ * writing anything. An existing certificate is replaced only by one for the same key.
  */
 export function signRequests(folder: string, paths: readonly string[], days: number, nowMs: number): Made[] {
   const signer = new Signer(folder, nowMs);
@@ -80,7 +79,7 @@ export function signRequests(folder: string, paths: readonly string[], days: num
   const plans = paths.map((path) => {
     const subject = readRequest(readText(path));
     const files = ownFiles(dirname(path), subject.identity);
-    // Who signs goes by the name of the file.
+    // The operator chooses what to sign by file name, so the name must match the requested identity.
     if (basename(path) !== basename(files.request)) {
       throw new UsageError(
         `${path} requests a certificate for ${uriOf(subject.identity)}: to sign it for that identity, rename it to ${basename(files.request)}`,
@@ -107,7 +106,7 @@ export function madeOf({ identity, hosts }: Subject, file: string, endsAtMs: num
   return { identity: uriOf(identity), hosts, file, endsAtMs };
 }
 
-/** From the authority, or whom the folder trusts, and the cluster file: they must agree. */
+/** Takes the cluster name from the signing or trusted CA and from the cluster file, which must agree. */
 function clusterNameOf(folder: string, file: ClusterFile | undefined, signer: Signer | undefined): string {
   const { authorities } = commonFiles(folder);
   const trusted = signer === undefined ? trustedIn(folder) : [signer.authority.certificate];
@@ -150,7 +149,7 @@ function hostsOf(name: string, { hosts, cluster }: Wanted): string[] {
   return allHostsOf(name, [...hosts, ...(member === undefined ? [] : [member])]);
 }
 
-/** With those of its machine. Throws `UsageError`. */
+/** Validates the hosts and adds the loopback ones. Throws `UsageError`. */
 export function allHostsOf(name: string, hosts: readonly string[]): string[] {
   const all = [...hosts, ...ownHosts].map((text) => {
     const host = hostOf(text);

@@ -1,5 +1,5 @@
-// New certificates for the same keys, identities and hosts. Only what an authority of the folder has signed
-// is signed again: a file that somebody has put there proves nothing.
+// Renews certificates with the same keys, identities and hosts. Only certificates that this directory's CA
+// signed are signed again, because the mere presence of a file proves nothing.
 
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -16,31 +16,32 @@ import { renewedDays } from './defaults.js';
 import { filesIn, readKeyFile, readText, replaceFile } from './files.js';
 import { allHostsOf, madeOf, type Made } from './making.js';
 
-/** The certificate of a node or user in a folder. */
+/** A node or user certificate in a directory. */
 export interface Leaf {
   readonly name: string;
   readonly file: string;
   readonly certificate: X509Certificate;
-  /** `undefined`: it names somebody else than its file does, or was made by other tools. */
+  /** `undefined` if the identity does not match the file name, or another tool created the certificate. */
   readonly subject: Subject | undefined;
 }
 
-/** What became of a certificate: another one, a request for it, or nothing, and why. */
+/** The result for one certificate: renewed, a signing request created, or kept with a reason. */
 export type Renewal =
   | { readonly kind: 'renewed' | 'requested'; readonly made: Made }
   | { readonly kind: 'kept'; readonly file: string; readonly reason: string };
 
 export interface Chosen {
-  /** Of nodes and users; none: those that end soon. */
+  /** Node and user names. If empty, the certificates that expire soon are chosen. */
   readonly names: readonly string[];
   readonly isAll: boolean;
-  /** Of the nodes among them from now on, beside those of the machine itself; `undefined`: as before. */
+  /** New hosts for the named nodes, in addition to localhost. `undefined` keeps the current hosts. */
   readonly hosts?: readonly string[] | undefined;
 }
 
 /**
- * Requests new certificates where the folder has no authority. Throws `UsageError` or `CONFIG` before
- * anything is written: for a broken file, and for a name that is not there or cannot be renewed.
+ * Renews certificates, or creates signing requests if the directory has no CA key. Throws `UsageError` or
+ * `CONFIG` before writing anything if a file is invalid, or a named certificate is missing or cannot be
+ * renewed.
  */
 export function renewCertificates(folder: string, { names, isAll, hosts }: Chosen, nowMs: number): Renewal[] {
   const signer = hasAuthority(folder) ? new Signer(folder, nowMs) : undefined;
@@ -54,7 +55,7 @@ export function renewCertificates(folder: string, { names, isAll, hosts }: Chose
   }
   const isNamed = names.length > 0;
   const chosen = isNamed ? leaves.filter(({ name }) => names.includes(name)) : leaves;
-  // All are looked at before one is touched.
+  // Validate all certificates before changing any.
   const steps = chosen.map((leaf): (() => Renewal) => {
     const { file, certificate } = leaf;
     const keep = (reason: string) => (): Renewal => ({ kind: 'kept', file, reason });
@@ -79,7 +80,9 @@ function movedTo(hosts: readonly string[], subject: Subject): Subject {
   throw new UsageError(`--host is for nodes, and ${name} is a user`);
 }
 
-/** Of nodes and users, by their names. Throws `UsageError` or `CONFIG` for one that cannot be read. */
+/**
+ * The node and user certificates, sorted by file name. Throws `UsageError` or `CONFIG` if one is unreadable.
+ */
 export function leavesIn(folder: string): Leaf[] {
   return filesIn(folder).flatMap((fileName) => {
     const name = /^(?:node|user)-(.+)\.crt$/.exec(fileName)?.[1];
@@ -101,7 +104,7 @@ function subjectOf(folder: string, file: string, certificate: X509Certificate): 
 
 const otherName = 'its identity does not match its file name, or it was created by another tool';
 
-/** What can be signed again, or why that cannot be. */
+/** The subject to sign again, or the reason why it cannot be signed. */
 export function subjectToSign(signer: Signer, { certificate, subject }: Leaf): Subject | string {
   if (subject === undefined) return otherName;
   if (!signer.own.some((authority) => isSignedBy(certificate, authority))) {

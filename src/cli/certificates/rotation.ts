@@ -1,7 +1,8 @@
-// Replaces the authority of a cluster while everything runs: everybody trusts the new one before anybody
-// shows a certificate of it, and nobody shows one of the old one any more when it stops being trusted. How
-// far that has come stands in no file of its own: the keys and certificates of the folder say it. Each write
-// leaves a folder that works, and from which the same command goes on.
+// Rotates a cluster's CA without downtime. All parties trust the new CA before any presents a certificate
+// from it, and none presents an old certificate by the time the old CA is removed.
+//
+// There is no state file: the current step is derived from the keys and certificates. Every write leaves a
+// working directory from which the same command can resume.
 
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -17,13 +18,13 @@ import type { Made } from './making.js';
 import { leavesIn, signAgain, subjectToSign, type Leaf } from './renewal.js';
 
 /**
- * 1: a new authority is trusted beside the old one, which still signs: nobody may show a certificate that
- * others do not trust yet. 2: the new one signs, and has renewed what the old one had signed. 3: the old one
- * is trusted no more.
+ * 1: trust the new CA alongside the old one, which still signs, because others do not trust the new one yet.
+ * 2: sign with the new CA, and reissue the old CA's certificates.
+ * 3: stop trusting the old CA.
  */
 export type RotationStep = 1 | 2 | 3;
 
-/** The one that is to be done, or to be finished. Throws `UsageError` or `CONFIG`, naming the file. */
+/** The step to run or finish next. Throws `UsageError` or `CONFIG` with the file name. */
 export function nextStep(folder: string, nowMs: number): RotationStep {
   if (isNextTrusted(folder)) return 2;
   const signer = new Signer(folder, nowMs);
@@ -32,7 +33,7 @@ export function nextStep(folder: string, nowMs: number): RotationStep {
   return oldLeavesIn(folder, signer).length === 0 ? 3 : 2;
 }
 
-/** Returns what was renewed. Throws `UsageError` or `CONFIG`, naming the file. */
+/** Returns the reissued certificates. Throws `UsageError` or `CONFIG` with the file name. */
 export function takeStep(folder: string, step: RotationStep, nowMs: number): Made[] {
   const { authorities, authorityKey, nextKey } = commonFiles(folder);
   if (step === 2 && isNextTrusted(folder)) moveFile(nextKey, authorityKey);
@@ -62,7 +63,7 @@ function isNextTrusted(folder: string): boolean {
   return trustedIn(folder).some((one) => one.checkPrivateKey(key));
 }
 
-/** Else the last step would keep the old authority and drop the new one. */
+/** Checks that the signing CA is the newest. Otherwise step 3 would keep the old CA and drop the new one. */
 function expectNewest(folder: string, { own, authority }: Signer): void {
   const sinceMs = Date.parse(authority.certificate.validFrom);
   const newer = own.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
@@ -80,13 +81,13 @@ function addAuthority(folder: string, { cluster, authority }: Signer, nowMs: num
       `the CA in ${authorities} was not created by kvorum cert init: rotate it with the tool that created it`,
     );
   }
-  // An earlier try may have come so far.
+  // An interrupted attempt may have created the key already.
   if (!existsSync(nextKey)) createFile(nextKey, pemOf(makeKey()), 'secret');
   const pem = makeAuthority(cluster, readKeyFile(nextKey), validAgain(authority.certificate, nowMs));
   replaceFile(authorities, `${readText(authorities).text.trimEnd()}\n${pem}`, 'open');
 }
 
-/** What another authority than the one that signs has signed, and can be signed again. */
+/** The renewable certificates that the current CA did not sign. */
 function oldLeavesIn(folder: string, signer: Signer): (readonly [Leaf, Subject])[] {
   return leavesIn(folder).flatMap((leaf) => {
     if (isSignedBy(leaf.certificate, signer.authority.certificate)) return [];

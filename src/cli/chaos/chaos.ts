@@ -1,6 +1,6 @@
-// `kvorum chaos`: torments a cluster of real processes, by default one of its own, and proves from the
-// history of all operations whether it kept its word. Leaves a folder with the history, the faults, the
-// nodes' logs and a report, and no process, however it ends.
+// `kvorum chaos`: injects faults into a cluster of real processes, by default one that it starts, and checks
+// the recorded history against the guarantees. It leaves a directory with the history, faults, node logs and
+// a report, and never leaves a process running.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { randomInt } from 'node:crypto';
@@ -49,7 +49,7 @@ interface ChaosFlags {
 }
 
 const defaultSeconds = 60;
-/** About 400 operations a second: a longer history is more than `historyOperationsMax`. */
+/** At about 400 operations per second, a longer run would exceed `historyOperationsMax`. */
 const minutesMax = 180;
 const whyNotLonger = 'all operations are kept in memory and checked at once';
 const loadProcesses = 3;
@@ -119,7 +119,7 @@ export function addChaosCommand(program: Command): void {
     .addHelpText('after', helpText)
     .action(async (flags: ChaosFlags) => {
       const code = await runChaos(flags);
-      // Sockets that were reset in the middle of everything must not keep the process.
+      // Exit explicitly: sockets that faults have reset could keep the process alive.
       process.stdout.write('', () => process.exit(code));
     });
 }
@@ -179,7 +179,7 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
   return exitCodeFor(verdict, folder.incomplete === undefined, flags.floors === true);
 }
 
-/** The worst that was found. `hasFloors`: too little tested is a failure too. */
+/** The exit code of the worst finding. With `hasFloors`, insufficient coverage is also a failure. */
 export function exitCodeFor(
   { result, checks, tested }: Verdict,
   isComplete: boolean,
@@ -203,7 +203,7 @@ export function exitCodeFor(
   }
 }
 
-/** The faults of the flags, or all that the cluster allows. */
+/** The faults given by `--faults`, or the defaults that apply to this cluster. */
 function chooseFaults({ faults, endpoints, tls = false }: ChaosFlags): readonly FaultName[] {
   if (endpoints === undefined) {
     const certified = faults?.find((name) => certifiedFaults.includes(name));
@@ -233,7 +233,7 @@ async function membersOf(endpoints: readonly string[]): Promise<ObservedNode[]> 
   }
 }
 
-/** From the proxies to the verdict. */
+/** One chaos run, from starting the proxies to the verdict. */
 class ChaosSession {
   private readonly flags: ChaosFlags;
   private readonly folder: ChaosFolder;
@@ -299,7 +299,7 @@ class ChaosSession {
         onDamageNoticed: (nodeId) => this.chaosRun?.damageNoticed(nodeId),
         onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
         onUnexpectedExit: (exit) => {
-          // The keyboard's signal also ends a child that has not got to a group of its own yet.
+          // Ctrl-C also kills a child that has not yet moved to its own process group.
           if (this.interrupted && exit.how === 'SIGINT') return;
           const line = `${exit.nodeId} exited unexpectedly with ${exit.how}: ${exit.lastLine}`;
           this.tell(paint('red', visible(line)));
@@ -352,7 +352,7 @@ class ChaosSession {
     else this.progress.interrupt(line);
   }
 
-  /** A run whose history cannot be kept is not worth going on with; what there is of it is judged. */
+  /** Stops the run when its history cannot be written. The history so far is still checked. */
   onIncomplete(): void {
     if (this.isJudging) return;
     this.tell(paint('red', `stopping, since output cannot be written: ${this.folder.incomplete}`));
@@ -360,7 +360,7 @@ class ChaosSession {
   }
 
   private interrupted = false;
-  /** The run is over: what cannot be written from now on stands in the summary. */
+  /** The run has ended, so later write errors are reported only in the summary. */
   private isJudging = false;
 
   private onSignal(): void {

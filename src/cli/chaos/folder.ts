@@ -1,5 +1,5 @@
-// The output folder of `kvorum chaos`: plan.json, history.jsonl, orders.jsonl and faults.jsonl while the run
-// goes on, and at its end the verdict and the report. What is there is always enough to check the run again
+// The output directory of `kvorum chaos`. plan.json, history.jsonl, orders.jsonl and faults.jsonl are written
+// during the run, and the verdict and report at its end. The files are always sufficient to check the run
 // with another tool.
 
 import { createWriteStream, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { makeFolder } from '../terminal/folders.js';
 import { paint } from '../terminal/output.js';
 import { shortPath } from '../terminal/paths.js';
 
-/** The verdict as `--json` prints it and as it stands in verdict.json. */
+/** The content of verdict.json, which `--json` also prints. */
 export interface ChaosVerdictFile {
   readonly verdict: Verdict['result'];
   readonly words: string;
@@ -31,7 +31,7 @@ export interface ChaosVerdictFile {
   readonly checks: readonly Check[];
   readonly tested: Tested;
   readonly figures: ChaosFigures;
-  /** Why files of the folder are not complete; absent when they are. */
+  /** Why the output files are incomplete. Absent if they are complete. */
   readonly incomplete?: string;
 }
 
@@ -48,14 +48,14 @@ export class ChaosFolder {
   private readonly history: WriteStream;
   private readonly orders: WriteStream;
   private readonly faults: WriteStream;
-  /** Where the nodes have their data, when they are of this run. */
+  /** The nodes' data directory, if this run started the nodes. */
   private readonly dataPath: string;
   private incompleteBy: string | undefined;
   private readonly onIncomplete: () => void;
 
   /**
-   * Makes the folder, by default a new one below .kvorum/chaos. Throws `UsageError` for one that is in use or
-   * cannot be made. `onIncomplete` is called once, when something cannot be written, such as on a full disk.
+   * Creates the directory, by default a new one under .kvorum/chaos. Throws `UsageError` if it is not empty
+   * or cannot be created. `onIncomplete` is called once, at the first write error, such as a full disk.
    */
   constructor(path: string | undefined, plan: ChaosPlan, onIncomplete: () => void) {
     this.path = path ?? defaultPath(plan.seed);
@@ -77,12 +77,12 @@ export class ChaosFolder {
     return [this.history, this.orders, this.faults];
   }
 
-  /** Why files of the folder are not complete; `undefined`: they are. */
+  /** Why the output files are incomplete, or `undefined` if they are complete. */
   get incomplete(): string | undefined {
     return this.incompleteBy;
   }
 
-  /** Something that belongs into the folder could not be written. */
+  /** Records a failure to write an output file. */
   cannotWrite(error: Error): void {
     if (this.incompleteBy !== undefined) return;
     this.incompleteBy = error.message;
@@ -103,8 +103,8 @@ export class ChaosFolder {
   }
 
   /**
-   * Writes verdict and report; removes the nodes' data when there is nothing to look for in it. What cannot
-   * be written must not hide the verdict.
+   * Writes the verdict and report, and removes the nodes' data if every guarantee held. A write error must
+   * not hide the verdict.
    */
   async finish(evidence: ChaosEvidence, verdict: Verdict): Promise<ChaosVerdictFile> {
     await Promise.all(this.streams.map((stream) => ended(stream)));
@@ -134,7 +134,7 @@ export class ChaosFolder {
     }
   }
 
-  /** The outcome for people, on stdout. */
+  /** The text summary for stdout. */
   summary(evidence: ChaosEvidence, verdict: Verdict): string[] {
     const { tested, checks, result, words } = verdict;
     const isPoor = result === 'holds' && !tested.isEnough;
@@ -158,10 +158,10 @@ export class ChaosFolder {
   }
 }
 
-/** More of them stand in the report. */
+/** The summary lists at most this many unexplained leader changes. The report lists more. */
 const unexplainedMax = 10;
 
-/** How much was tested, and what of it needs an explanation. */
+/** Summarizes the run's coverage and its unexplained events. */
 function testedLines(evidence: ChaosEvidence, tested: Tested): string[] {
   const figures = figuresOf(evidence);
   const { ledShare, leaderChanges, nodes } = tested;
@@ -186,7 +186,7 @@ function defaultPath(seed: number): string {
   return join('.kvorum', 'chaos', `${stamp}-${seed}`);
 }
 
-/** Also of a stream that has failed: its listener has heard of it. */
+/** Also resolves for a failed stream, whose error listener has already reported the failure. */
 function ended(stream: WriteStream): Promise<void> {
   return new Promise((done) => stream.end(() => done()));
 }

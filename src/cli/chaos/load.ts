@@ -1,5 +1,5 @@
-// A load process of `kvorum chaos`, which starts it and talks to it over its channel. Not for people: without
-// a parent it has nothing to do and ends at once.
+// The hidden command that runs a load process of `kvorum chaos`. The parent controls it over IPC; without a
+// parent it exits immediately.
 
 import type { Command } from 'commander';
 import { assertNever } from '../../base/assert.js';
@@ -15,12 +15,12 @@ export function addChaosLoadCommand(program: Command): void {
 async function runLoadProcess(): Promise<void> {
   if (process.send === undefined)
     throw new UsageError(`${loadCommandName} is internal: only kvorum chaos may start it`);
-  // The keyboard's signals are the parent's matter, which then says what to do.
+  // The parent handles Ctrl-C and then sends a stop command.
   process.on('SIGINT', () => undefined);
   let paused: readonly number[] = [];
   process.on('disconnect', () => {
     for (const pid of paused) wake(pid);
-    // Without the parent nobody wants the result any more.
+    // The parent is gone, so the results are no longer needed.
     process.exit();
   });
   const sent: Promise<unknown>[] = [];
@@ -58,11 +58,11 @@ async function runLoadProcess(): Promise<void> {
   process.exit();
 }
 
-/** A process under SIGSTOP cannot have ended, so its number is still its own. */
+/** Resumes a paused node. A process under SIGSTOP cannot exit on its own, so its pid has not been reused. */
 function wake(pid: number): void {
   try {
     process.kill(pid, 'SIGCONT');
   } catch {
-    // Somebody killed it meanwhile.
+    // The process was killed in the meantime.
   }
 }

@@ -1,6 +1,6 @@
-// Another cluster that follows the one of a chaos run as `kvorum mirror` does, begun anew where that says
-// that it cannot go on by itself, and switched over to in the end. Must never take the two for equal at
-// different revisions: leases of the run end after it.
+// Mirrors the cluster of a chaos run to a second cluster, as `kvorum mirror` does. It restarts the copy when
+// the mirror cannot resume, and switches over at the end. The clusters must be compared at the same revision,
+// because leases keep expiring after the run.
 
 import { randomUUID } from 'node:crypto';
 import { pause } from '../../chaos/clock.js';
@@ -14,23 +14,23 @@ import { recordKey } from '../mirror/record.js';
 import { systemEnv } from '../mirror/system-env.js';
 
 export interface MirroringOptions {
-  /** Of the one node that follows. */
+  /** The directory of the single-node target cluster. */
   readonly directory: string;
-  /** Whom it follows: host:port of the nodes themselves. */
+  /** The source nodes' own addresses, not those of their proxies. */
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
-  /** Of the keys that it follows. */
+  /** The prefix of the mirrored keys. */
   readonly prefix: string;
 }
 
-/** Before a mirror that has ended is started again. */
+/** Delay before restarting a mirror that has failed. */
 const againMs = 200;
-/** What is left to copy when nobody writes any more is little. */
+/** Timeout of the switch-over. Little is left to copy once writes have stopped. */
 const takeOverMsMax = 60_000;
-/** One that has not begun by then goes on trying; the run sees in the end whether it has. */
+/** How long to wait for the mirror to start. After that it keeps trying while the run proceeds. */
 const beginMsMax = 60_000;
 
-/** What it needs once it has begun. */
+/** The resources of a started mirror. */
 interface Sides {
   readonly cluster: LocalCluster;
   readonly source: KvorumClient;
@@ -44,14 +44,14 @@ export class Mirroring implements MirrorControl {
   private following: Promise<unknown> = Promise.resolve();
   private isAnew = false;
   private timesAnew = 0;
-  /** Why it has not taken over, if it has not. */
+  /** The reason to report if the switch-over does not complete. */
   private trouble = 'it did not finish in time';
 
   constructor(options: MirroringOptions) {
     this.options = options;
   }
 
-  /** Once the nodes that it follows listen: their ports are not free then. */
+  /** Call after the source nodes are listening, so that their ports cannot be chosen for the target. */
   async start(signal: AbortSignal): Promise<void> {
     const { directory, endpoints, tls } = this.options;
     const cluster = new LocalCluster({
@@ -101,7 +101,7 @@ export class Mirroring implements MirrorControl {
     await this.sides?.cluster.stopAll();
   }
 
-  /** Of the source at the revision of the switch-over. */
+  /** Compares the target with the source at the switch-over revision. */
   private async compare({ source, target }: Sides, revision: number, signal: AbortSignal): Promise<Mirrored> {
     const { prefix } = this.options;
     const wanted = textsOf(await source.range({ prefix, revision, signal }).all());
@@ -111,7 +111,7 @@ export class Mirroring implements MirrorControl {
     return { keys: wanted.size, different, timesAnew: this.timesAnew };
   }
 
-  /** The revision of the switch-over; `undefined`: the signal has aborted. */
+  /** Runs the mirror and returns the switch-over revision, or `undefined` if aborted. */
   private async follow(
     { source, target }: Sides,
     switchOver: boolean,
@@ -131,7 +131,7 @@ export class Mirroring implements MirrorControl {
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
         if (!signal.aborted) this.trouble = error.message;
-        // History is gone, or the source began again with a backup: the error advises --overwrite.
+        // The source compacted the needed history or was restored from a backup: do what --overwrite does.
         if (error.code === 'COMPACTED' || error.code === 'IDENTITY') {
           this.isAnew = true;
           this.timesAnew++;
@@ -147,7 +147,10 @@ function textsOf(entries: readonly Entry[]): Map<string, string> {
   return new Map(entries.filter(isMirrored).map((entry) => [entry.keyText, entry.text()]));
 }
 
-/** A mirror whose node is still starting would miss the first faults, and perhaps the whole first cluster. */
+/**
+ * Waits for the mirror's first write. Otherwise it could miss the first faults, or everything before a
+ * restore.
+ */
 async function untilBegun(target: KvorumClient, signal: AbortSignal): Promise<void> {
   const endMs = performance.now() + beginMsMax;
   while (!signal.aborted && performance.now() < endMs) {

@@ -1,6 +1,6 @@
-// Members come and go under chaos: a node is taken away with all its data, and gets a place among the members
-// again as a new one, by the command that an operator types. Must keep at it until the node votes, or is told
-// to stop: a run ends with as many votes as it began with.
+// Membership churn for chaos runs: removes a node with its data, then joins it again as a new member with the
+// flags that an operator would use. It retries until the node is a voter or the run stops, so that a run ends
+// with as many voters as it started with.
 
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,19 +13,19 @@ import { makeJoinToken, ownFolderAt } from '../../server/local-folder.js';
 export interface NewcomersOptions {
   readonly nodes: readonly ChaosNode[];
   readonly tls: TlsOptions | undefined;
-  /** Where everybody finds a node that has joined. */
+  /** The address that a joining node advertises. */
   addressOf(nodeId: string): string;
   /** Starts its process, if it is down. */
   start(nodeId: string): void;
-  /** Resolves when the process is gone. */
+  /** Resolves when the process has exited. */
   kill(nodeId: string): Promise<void>;
 }
 
-/** Between two looks, or tries. */
+/** Delay between polls and retries. */
 const againMs = 200;
 const callTimeoutMs = 5_000;
 
-/** Of a node that is down, with the notes about it. */
+/** Deletes a stopped node's data directory and its disk-fault notes. */
 export function removeData({ dataDirectory, chaosFolder }: ChaosNode): void {
   rmSync(dataDirectory, { recursive: true, force: true, maxRetries: 5 });
   for (const name of readdirSync(chaosFolder)) {
@@ -35,10 +35,10 @@ export function removeData({ dataDirectory, chaosFolder }: ChaosNode): void {
 
 export class Newcomers {
   private readonly options: NewcomersOptions;
-  /** Replaced when the cluster is gone that all were to join. */
+  /** Aborted and replaced when the cluster that the nodes were joining is destroyed. */
   private ending = new AbortController();
   private readonly leaving = new Set<string>();
-  /** Those that have no vote at the moment, with the member whose place each takes, if that is still one. */
+  /** The nodes that are not voters yet, each with the member that it replaces, if any. */
   private readonly joining = new Map<string, string | undefined>();
   private client: Promise<KvorumClient> | undefined;
 
@@ -46,7 +46,7 @@ export class Newcomers {
     this.options = options;
   }
 
-  /** More flags for the process of a node: with them it joins, as long as it is part of no cluster. */
+  /** The flags that make a node join, as long as it does not belong to a cluster. */
   flagsOf(nodeId: string): string[] {
     const { nodes, addressOf } = this.options;
     if (!this.joining.has(nodeId) || this.memberId(nodeId) !== undefined) return [];
@@ -61,17 +61,17 @@ export class Newcomers {
     ];
   }
 
-  /** Whether its process may end by itself: it was removed, or nobody could let it in. */
+  /** Whether the node may exit on its own: it was removed, or its join failed. */
   mayEnd(nodeId: string): boolean {
     return this.leaving.has(nodeId) || (this.joining.has(nodeId) && this.memberId(nodeId) === undefined);
   }
 
-  /** The nodes that have no vote at the moment. */
+  /** The nodes that are not voters yet. */
   get withoutVote(): string[] {
     return [...this.joining.keys()];
   }
 
-  /** Resolves when the node is down and has no data any more. */
+  /** Resolves when the node is down and its data is deleted. */
   async takeAway(nodeId: string, departure: Departure): Promise<void> {
     const { kill } = this.options;
     const memberId = this.memberId(nodeId);
@@ -88,11 +88,11 @@ export class Newcomers {
     removeData(this.nodeOf(nodeId));
   }
 
-  /** Starts the node if it is down; resolves when it has joined and votes. */
+  /** Starts the node if it is down, and resolves when it is a voter. */
   async join(nodeId: string): Promise<void> {
     const { signal } = this.ending;
     await this.until(async (client) => {
-      // Nobody may have been there to let it in.
+      // The process may have exited because no member responded to its join.
       this.options.start(nodeId);
       const memberId = this.memberId(nodeId);
       if (memberId === undefined) return false;
@@ -102,7 +102,7 @@ export class Newcomers {
     if (!signal.aborted) this.joining.delete(nodeId);
   }
 
-  /** The cluster that they were to join is gone. */
+  /** Abandons all joins, because their cluster no longer exists. */
   forget(): void {
     this.ending.abort();
     this.ending = new AbortController();
@@ -115,7 +115,7 @@ export class Newcomers {
     await (await this.client)?.close();
   }
 
-  /** Tries again and again, past all that happens to the cluster. */
+  /** Retries `attempt` through any cluster fault until it returns true. */
   private async until(attempt: (client: KvorumClient) => Promise<boolean>): Promise<void> {
     const { nodes, tls } = this.options;
     const { signal } = this.ending;
@@ -132,7 +132,7 @@ export class Newcomers {
     }
   }
 
-  /** By its folder; `undefined`: it is part of no cluster. */
+  /** The member ID in the node's data directory, or `undefined` if it does not belong to a cluster. */
   private memberId(nodeId: string): string | undefined {
     return ownFolderAt(this.nodeOf(nodeId).dataDirectory)?.nodeId;
   }

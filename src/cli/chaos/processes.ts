@@ -1,5 +1,5 @@
-// The processes of a chaos run: nodes that see each other through proxies, and load processes, each a child
-// of this process that ends with it. Must never end a process that it did not start.
+// Manages the child processes of a chaos run: nodes, which connect to each other through proxies, and load
+// processes. All exit with this process. It never signals a process that it did not start.
 
 import { spawn } from 'node:child_process';
 import { createWriteStream, mkdirSync, type WriteStream } from 'node:fs';
@@ -26,33 +26,33 @@ import { commandPath } from '../terminal/paths.js';
 import { Newcomers, removeData } from './newcomers.js';
 import { Restoration } from './restoration.js';
 
-/** The name of the command that load processes run; not shown in any help. */
+/** The hidden command that load processes run. */
 export const loadCommandName = 'chaos-load';
 
-/** Between two looks whether all nodes have followed. */
+/** Polling interval while waiting for all nodes to reload their certificates. */
 const lookMs = 50;
 
-/** Small logs and early snapshots, so that a run of a minute meets what otherwise takes days. */
+/** Small logs and frequent snapshots, so that a one-minute run reaches states that normally take days. */
 const nodeConfig = {
   wal: { segmentBytes: 262_144, quotaBytes: 67_108_864 },
   snapshot: { logEntriesMax: 2_000, logBytesMax: 1_048_576, chunkBytes: 16_384 },
 };
 
 export interface ChaosClusterOptions {
-  /** Made for this run; holds the data of all nodes. */
+  /** Holds the data of all nodes of this run. */
   readonly directory: string;
   /** Where each node's output goes, as `<id>.log`. */
   readonly logDirectory: string;
   readonly ports: readonly number[];
   readonly links: Links;
-  /** Everybody proves who he is. */
+  /** Use mutual TLS. */
   readonly tls: boolean;
   onUnexpectedExit(exit: UnexpectedExit): void;
-  /** A node said that it found its disk damaged. */
+  /** A node logged that it detected disk corruption. */
   onDamageNoticed(nodeId: string): void;
-  /** A node said who leads, as far as it knows. */
+  /** A node logged a change of leader. */
   onLeaderChanged(nodeId: string, leaderId: string | undefined, term: number): void;
-  /** What a node said could not be written to its log. */
+  /** A node's output could not be written to its log file. */
   onLogError(error: Error): void;
 }
 
@@ -64,10 +64,10 @@ export class ChaosProcesses implements NodeControl {
   private readonly logs = new Map<string, WriteStream>();
   private readonly loads = new Set<LoadProcess>();
   private readonly paused = new Set<string>();
-  /** How often each node has read its certificates, at its starts and later. */
+  /** How many times each node has loaded its certificates, at startup or on reload. */
   private readonly readings = new Map<string, number>();
   private isRenewing = false;
-  /** What the process that runs now has told of its end. */
+  /** The fatal error that each node's current process has logged, if any. */
   private readonly failures = new Map<string, NodeFailure>();
   private readonly options: ChaosClusterOptions;
 
@@ -128,7 +128,7 @@ export class ChaosProcesses implements NodeControl {
     return this.nodes.find(({ id }) => id === nodeId)?.address ?? '';
   }
 
-  /** With which clients connect. */
+  /** The TLS files for clients. */
   get tls(): LocalCluster['tls'] {
     return this.cluster.tls;
   }
@@ -181,7 +181,10 @@ export class ChaosProcesses implements NodeControl {
     return replacesAuthority ? 'CA rotated in three steps' : 'all certificates renewed';
   }
 
-  /** All nodes since then; one that is down will at its start. */
+  /**
+   * Whether every running node has reloaded its certificates since `before`. A stopped node loads them at
+   * startup.
+   */
   private haveRead(before: ReadonlyMap<string, number>): boolean {
     return this.nodes.every(({ id }) => {
       return !this.cluster.isRunning(id) || (this.readings.get(id) ?? 0) > (before.get(id) ?? 0);
@@ -210,7 +213,7 @@ export class ChaosProcesses implements NodeControl {
   }
 
   private async endAll(): Promise<void> {
-    // First of all: whoever waits for a node to join starts it again and again.
+    // Cancel the joins first, because they keep restarting their nodes.
     this.newcomers.forget();
     await Promise.all(this.nodes.map(({ id }) => this.kill(id)));
   }
@@ -235,7 +238,7 @@ export class ChaosProcesses implements NodeControl {
     this.cluster.killAll();
   }
 
-  /** Goes by the kind of the event that a line was made from, never by its words. */
+  /** Handles a node's log line by its event kind, never by its message text. */
   private hear(nodeId: string, line: string): void {
     const { event, code, isOutOfSpace, leaderId, term } = logRecord(line) ?? {};
     if (event === ('damageFound' satisfies NodeEventKind)) this.options.onDamageNoticed(nodeId);
@@ -244,7 +247,7 @@ export class ChaosProcesses implements NodeControl {
       event === ('nodeStarted' satisfies NodeEventKind);
     if (isReading) this.readings.set(nodeId, (this.readings.get(nodeId) ?? 0) + 1);
     if (event === ('leaderChanged' satisfies NodeEventKind)) {
-      // Who came after another one of its name has digits behind it.
+      // A replacement member's ID is its name plus a suffix, such as `n3.1f0c77ab`.
       const leader = typeof leaderId === 'string' ? leaderId.replace(/\..*/, '') : undefined;
       this.options.onLeaderChanged(nodeId, leader, Number(term));
     }
@@ -257,7 +260,7 @@ export class ChaosProcesses implements NodeControl {
     if (log?.destroyed === false) log.write(`${line}\n`);
   }
 
-  /** As `launchLoad`; the process also sees to it that no node stays under SIGSTOP without this one. */
+  /** Like `launchLoad`. The load process also resumes paused nodes if this process dies. */
   launchLoad(onReport: (report: LoadReport) => void): LoadProcess {
     const load = launchLoad(onReport);
     this.loads.add(load);
@@ -265,7 +268,7 @@ export class ChaosProcesses implements NodeControl {
   }
 }
 
-/** Starts a load process. It ends when its channel to this process closes. */
+/** Starts a load process, which exits when its IPC channel closes. */
 export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess {
   const child = spawn(process.execPath, [commandPath, loadCommandName], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
@@ -278,7 +281,7 @@ export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess 
       process.off('exit', kill);
       resolve({ isOrdinary, how });
     };
-    // The channel may close after the process has ended: what was reported before is heard first.
+    // The channel may close after the process exits. Wait for it, so that all reports are received first.
     const channelClosed = new Promise((closed) => child.once('disconnect', closed));
     child.once('exit', (code, signal) => {
       void channelClosed.then(() => end(code === 0, signal ?? `code ${code}`));

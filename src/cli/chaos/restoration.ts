@@ -1,6 +1,6 @@
-// A cluster of a chaos run that loses everything begins again with its last backup, or with what the best of
-// its folders holds, by the flags that an operator gives. Must never make a second cluster beside one that is
-// there.
+// Disaster recovery for chaos runs: restores a lost cluster from its last backup, or from its most up-to-date
+// data directory, with the flags that an operator would use. It must never create a second cluster while one
+// exists.
 
 import { rename, writeFile } from 'node:fs/promises';
 import { defined } from '../../base/assert.js';
@@ -15,11 +15,11 @@ import { ranked } from '../backups/ranking.js';
 export interface RestorationOptions {
   readonly nodes: readonly ChaosNode[];
   readonly tls: TlsOptions | undefined;
-  /** Where the backup goes. */
+  /** The path of the backup file. */
   readonly path: string;
 }
 
-/** Between two tries to save one. */
+/** Delay between attempts to save a backup. */
 const againMs = 200;
 
 export class Restoration {
@@ -30,7 +30,7 @@ export class Restoration {
     this.options = options;
   }
 
-  /** More flags for the process of a node: the first one gets the backup, as long as there is no cluster. */
+  /** Gives `--restore` to the first node, as long as no node belongs to a cluster. */
   flagsOf(nodeId: string): string[] {
     const { nodes, path } = this.options;
     const isDue = this.isLost && nodes[0]?.id === nodeId;
@@ -38,7 +38,7 @@ export class Restoration {
     return isDue && isGone ? ['--restore', path] : [];
   }
 
-  /** Tries until there is one; the newest revision in it. `undefined`: the signal has aborted. */
+  /** Retries until a backup is saved. Returns its revision, or `undefined` if aborted. */
   async save(signal: AbortSignal): Promise<number | undefined> {
     const { nodes, tls } = this.options;
     const endpoints = nodes.map(({ address }) => address);
@@ -60,7 +60,10 @@ export class Restoration {
     }
   }
 
-  /** Of nodes that are down: `kvorum backup save --data-dir` on each, `kvorum backup inspect` of all. */
+  /**
+   * Backs up each stopped node's data directory and keeps the most up-to-date backup, like `kvorum backup
+   * save --data-dir` followed by `kvorum backup inspect`.
+   */
   async saveBest(nodeIds: readonly string[]): Promise<{ nodeId: string; revision: number }> {
     const saved = [];
     for (const { id: nodeId, dataDirectory } of this.options.nodes) {
@@ -76,7 +79,7 @@ export class Restoration {
     return { nodeId: best.nodeId, revision: best.header.revision };
   }
 
-  /** From now on nodes begin with the backup. */
+  /** From now on, starting the first node restores the backup. */
   begin(): void {
     this.isLost = true;
   }

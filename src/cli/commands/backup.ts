@@ -1,5 +1,5 @@
-// `kvorum backup`: everything a cluster holds in one file, taken while it runs, and looked at. What these
-// commands do is loaded when one of them runs.
+// Defines the `kvorum backup` commands: save, verify and inspect. Their implementation is loaded only when
+// one runs.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type * as Inspection from '../backups/inspection.js';
@@ -99,7 +99,7 @@ const unitBytes = new Map([
   ['GB', 1e9],
 ]);
 
-/** Bytes. */
+/** Returns bytes per second. */
 function parseRate(text: string): number {
   const [, number, unit = ''] = /^(\d+(?:\.\d+)?)(kB|MB|GB)$/.exec(text) ?? [];
   const bytes = Number(number) * (unitBytes.get(unit) ?? Number.NaN);

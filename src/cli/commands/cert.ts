@@ -1,5 +1,5 @@
-// `kvorum cert`: the certificates by which nodes and users prove who they are. What these commands do is
-// loaded when one of them runs: it reads cluster files, and what checks those is slow to load.
+// Defines the `kvorum cert` commands, which manage certificates for mutual TLS. Their implementation is
+// loaded only when one runs, because the cluster file validator is slow to load.
 
 import { Option, type Command } from 'commander';
 import { defaultFolder } from '../../certificates/folder.js';

@@ -1,5 +1,5 @@
-// What `kvorum dev` finds out about its cluster while people play with it: who leads after a node has ended,
-// when a node that was started again has caught up, and when too few are left.
+// Monitors the cluster of `kvorum dev`. Reports the leader after a node exits, when a restarted node has
+// caught up, and when the majority is lost.
 
 import { KvorumError, type ClusterStatus, type KvorumClient } from '../../client/index.js';
 import type { LocalCluster } from '../local-cluster.js';
@@ -15,23 +15,26 @@ export class DevWatch {
   private isLooking = false;
   private isOver = false;
 
-  /** `tell`: takes each line for people. */
+  /** `tell` prints a line for the user. */
   constructor(cluster: LocalCluster, client: KvorumClient, tell: (line: string) => void) {
     this.cluster = cluster;
     this.client = client;
     this.tell = tell;
   }
 
-  /** Nothing more is looked for or told. */
+  /** Stops polling and reporting. */
   end(): void {
     this.isOver = true;
   }
 
-  /** The leader, once it serves; `undefined` when there is none to come. */
+  /**
+   * Waits for a leader that serves requests. Returns `undefined` if the majority is down or the monitor has
+   * stopped.
+   */
   async untilLeader(): Promise<string | undefined> {
     while (!this.isOver && this.hasMajority) {
       const leader = await this.look(async () => {
-        // A linearizable read: a leader has a quorum behind it and has applied what was committed.
+        // A linearizable read proves that the leader has a quorum and has applied all committed entries.
         await this.client.get('kvorum dev', { timeoutMs: callTimeoutMs });
         return this.ownLeader(await this.client.status({ timeoutMs: callTimeoutMs }));
       });
@@ -42,9 +45,9 @@ export class DevWatch {
     return undefined;
   }
 
-  /** Tells who leads now that a node has ended. */
+  /** Reports the leader after a node has exited. */
   async afterEnd(): Promise<void> {
-    // The look that is under way sees it too.
+    // The poll in progress also covers this exit.
     if (this.isLooking) return;
     this.isLooking = true;
     const [before, startedAt] = [this.leader, performance.now()];
@@ -59,7 +62,7 @@ export class DevWatch {
     }
   }
 
-  /** Tells when a node that was started again holds what the leader had committed. */
+  /** Reports when a restarted node has applied everything that the leader has committed. */
   async afterStart(nodeId: string): Promise<void> {
     const startedAt = performance.now();
     while (!this.isOver && this.cluster.isRunning(nodeId)) {
@@ -90,13 +93,16 @@ export class DevWatch {
     return `${this.runningCount} of ${this.cluster.nodes.length} nodes are running, which is not a majority: reads and writes wait until more are restarted`;
   }
 
-  /** Another cluster may have the ports: then these processes are about to end, and say why. */
+  /**
+   * The leader, if it is one of our processes. Another cluster may hold the ports, in which case our nodes
+   * are about to exit with an error.
+   */
   private ownLeader({ leader, nodes }: ClusterStatus): string | undefined {
     const isOurs = nodes.some(({ id, pid }) => id === leader && pid === this.cluster.pid(id));
     return isOurs ? leader : undefined;
   }
 
-  /** What `attempt` finds; `undefined` when it finds nothing or fails, after a little time. */
+  /** Returns the result of `attempt`. If it has none or fails, waits briefly and returns `undefined`. */
   private async look(attempt: () => Promise<string | undefined>): Promise<string | undefined> {
     try {
       const found = await attempt();
@@ -109,12 +115,12 @@ export class DevWatch {
   }
 }
 
-/** `0.3 s`: since that moment of `performance.now()`. */
+/** Formats the time since a `performance.now()` value, such as `0.3 s`. */
 export function secondsSince(startedAt: number): string {
   return `${((performance.now() - startedAt) / 1_000).toFixed(1)} s`;
 }
 
-/** How many nodes may fail, for people who choose how many to run. */
+/** Describes how many failures a cluster of this size tolerates. */
 export function toleranceOf(nodes: number): string {
   const failures = Math.ceil(nodes / 2) - 1;
   if (failures === 0)

@@ -1,5 +1,5 @@
-// `kvorum dev`: a whole cluster on this machine, one process per node, in the foreground. Says when it can
-// serve, and leaves no process behind, however it ends.
+// `kvorum dev`: runs a local cluster in the foreground, one process per node. It reports when the cluster is
+// ready, and never leaves a process running.
 
 import { Option, type Command } from 'commander';
 import { existsSync } from 'node:fs';
@@ -20,7 +20,7 @@ import { Progress } from '../terminal/progress.js';
 import { DevWatch, secondsSince, toleranceOf } from './dev-watch.js';
 import { judge, statusLines } from './status.js';
 
-/** How far from taken ports others are proposed. */
+/** Offset of the ports that are suggested when one is in use. */
 const otherPortsAfter = 100;
 
 interface DevFlags {
@@ -63,8 +63,8 @@ export function addDevCommand(program: Command): void {
 }
 
 /**
- * The ports of the cluster in the folder, or new ones by the flags. A folder's cluster keeps its size and
- * ports.
+ * The ports of the existing cluster in the data directory, or new ones from the flags. An existing cluster
+ * keeps its size and ports.
  */
 export function choosePorts(flags: DevFlags): number[] {
   const saved = savedPorts(flags.dataDir);
@@ -108,7 +108,7 @@ class DevSession {
   private watch: DevWatch | undefined;
   private ready = false;
   private stopCode: number | undefined;
-  /** Set by the promise below, which resolves when the session is to end. */
+  /** Resolves `stopRequested`. Assigned in the constructor. */
   private requestStop: (code: number) => void = () => undefined;
   private readonly stopRequested: Promise<void>;
 
@@ -152,7 +152,7 @@ class DevSession {
   private async becomeReady(): Promise<void> {
     const { endpoints, tls } = this.cluster;
     this.client = await connect({ endpoints, tls, lazy: true, timeoutMs: 1_000 });
-    // Too late to be closed with the rest.
+    // Shutdown began during the connect, so this client must be closed here.
     if (this.stopCode !== undefined) return this.client.close();
     this.watch = new DevWatch(this.cluster, this.client, say);
     const leader = await this.watch.untilLeader();
@@ -186,7 +186,7 @@ class DevSession {
     ];
   }
 
-  /** By which commands in another terminal are let in. */
+  /** The shell commands that export the client's TLS files. */
   private variables(): string[] {
     const { tls } = this.cluster;
     if (tls === undefined) return [];
@@ -223,7 +223,7 @@ class DevSession {
     this.report(this.watch?.afterEnd());
   }
 
-  /** Takes single keys when stdin is a terminal. Returns what gives the terminal back. */
+  /** Handles single key presses if stdin is a terminal. Returns a function that restores the terminal. */
   private listenToKeys(): () => void {
     const { stdin } = process;
     if (!stdin.isTTY || this.stopCode !== undefined) return () => undefined;
@@ -237,7 +237,7 @@ class DevSession {
       stdin.off('data', onData);
       stdin.setRawMode(false);
       stdin.pause();
-      // In raw mode Ctrl-C is a byte; from here on it is a signal again.
+      // Outside raw mode, Ctrl-C is a signal again rather than a byte.
     };
   }
 
@@ -295,7 +295,7 @@ class DevSession {
   }
 }
 
-/** How this program is called from here: by npx when it is installed as a package, else by its path. */
+/** How to invoke this program: with npx if it is installed as a package, otherwise by its path. */
 function commandName(): string {
   if (commandPath.includes('/node_modules/')) return 'npx kvorum';
   return `node ${shortPath(commandPath)}`;

@@ -1,5 +1,5 @@
-// `kvorum export` and `kvorum import`: keys as lines of JSON, for people. What these commands do is loaded
-// when one of them runs.
+// Defines `kvorum export` and `kvorum import`, which transfer keys as JSON lines. Their implementation is
+// loaded only when one runs.
 
 import type { Command } from 'commander';
 import type * as Export from '../backups/export.js';

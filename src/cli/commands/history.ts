@@ -1,4 +1,4 @@
-// The commands about the past: history, diff, undo, revision-at, compact.
+// The commands that work with history: history, diff, undo, revision-at and compact.
 
 import { InvalidArgumentError, type Command } from 'commander';
 import type { Change, Difference, Entry } from '../../client/index.js';
@@ -50,7 +50,7 @@ function orNull(entry: Entry | undefined): Record<string, unknown> | null {
   return entry === undefined ? null : entryToJson(entry);
 }
 
-/** No value can be taken for it: a backslash stands for itself only when it is doubled. */
+/** `\deleted` cannot be confused with a value, because a backslash in a value is printed doubled. */
 export function valueOf(entry: Entry | undefined): string {
   return entry === undefined ? '\\deleted' : escapeBytes(entry.value);
 }

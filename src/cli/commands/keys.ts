@@ -29,7 +29,7 @@ interface ReadFlags extends ClientFlags {
   readonly revision?: number;
 }
 
-/** Of every argument that is a key. */
+/** The help text of every key argument. */
 export const keyWords = 'the key, with \\xNN for a byte and \\\\ for a backslash, as range prints it';
 
 export function addKeyCommands(program: Command): void {
@@ -98,7 +98,10 @@ function addGet(program: Command): void {
     });
 }
 
-/** A value for eyes, without the end of its last line: text in its lines, other bytes escaped as a whole. */
+/**
+ * Formats a value for a terminal: text keeps its lines, without the final line feed, and binary data is
+ * escaped.
+ */
 function readableValue(value: Uint8Array): string {
   const text = decodeText(value);
   return text === undefined ? escapeBytes(value) : visibleLines(text.replace(/\n$/, ''));
@@ -187,7 +190,7 @@ function addReadFlags(command: Command): Command {
     .addOption(new Option('--revision <revision>', 'read as of this revision').argParser(integerParser(1)));
 }
 
-/** The range the flags name; `undefined` when they name none. */
+/** The range that the flags select, or `undefined` if none is given. */
 export function rangeOf(flags: RangeFlags): RangeSelection | undefined {
   const { prefix, start, end } = flags;
   if (prefix !== undefined) {

@@ -1,4 +1,4 @@
-// `kvorum lease`: leases for scripts, which come and go while the lease stays.
+// `kvorum lease`: manages leases from scripts. A lease outlives the command that created it.
 
 import type { Command } from 'commander';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -77,13 +77,13 @@ async function keep(
     for (;;) {
       await client.keepLease(id, { timeoutMs, signal });
       const report = (await client.leases({ timeoutMs, signal })).find((one) => one.id === id);
-      // It has ended since: the next try says so.
+      // The lease has expired since the renewal. The next renewal reports that.
       if (report === undefined) continue;
       const { ttlMs } = report;
       if (flags.json) await writeJson({ id, ttlMs });
       else await writeLine(`lease ${id} lives for another ${seconds(ttlMs)}`);
       if (flags.once) return;
-      // As long as it may live there is hope for it.
+      // Keep retrying for as long as the lease may still be alive.
       timeoutMs = ttlMs;
       await pause(ttlMs / 3, undefined, { signal });
     }

@@ -1,5 +1,5 @@
-// `kvorum lock` and `kvorum elect`: what only some may do at once, done by a command, or by whoever looks at
-// what is printed.
+// `kvorum lock` and `kvorum elect`: hold a lock or leadership while a command runs, or print it and hold it
+// until interrupted.
 
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
@@ -94,7 +94,7 @@ async function hold(
     const exitCode = await client
       .withLock(name, run, { ttlMs, waitMs, shared, places, signal })
       .catch((error: unknown) => {
-        // Also when the command has ended by itself: nobody knows what it did without the lock.
+        // Fail even if the command exited on its own: it may have acted without holding the lock.
         throw KvorumError.is(error, 'LOCK_LOST')
           ? new Finding('lockLost', `the lock ${name} was lost`)
           : error;

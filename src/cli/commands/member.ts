@@ -1,5 +1,5 @@
-// `kvorum member`: who the members of a cluster are, and how they change. A node joins by itself: with
-// `kvorum start`, and a token that is made here.
+// `kvorum member`: lists and changes the cluster's membership. A new node adds itself with `kvorum start
+// --join` and a token from `member token`.
 
 import type { Command } from 'commander';
 import type { ClusterMember } from '../../client/index.js';
@@ -8,7 +8,7 @@ import { Finding } from '../terminal/exit-codes.js';
 import { addClientFlags, timeOption, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 
-/** Changes wait for each other, and for the newest member to have caught up. */
+/** A membership change waits for earlier changes, and for the newest member to catch up. */
 const changeTimeoutMs = 30_000;
 
 export function addMemberCommands(program: Command): void {
@@ -42,7 +42,7 @@ function addList(member: Command): void {
     });
 }
 
-/** For people. */
+/** Formats the members as a table. */
 export function memberLines(members: readonly ClusterMember[]): string[] {
   const rows = members.map(({ id, address, role, isLeader, entriesBehind, trouble }) => {
     const behind = isLeader ? '' : String(entriesBehind);

@@ -1,5 +1,5 @@
-// `kvorum mirror`: the keys of one cluster in another one, which follows it until somebody switches over.
-// What it does is loaded when it runs.
+// Defines `kvorum mirror`, which replicates one cluster's keys to another until a switch-over. The
+// implementation is loaded only when it runs.
 
 import { randomUUID } from 'node:crypto';
 import { Option, type Command } from 'commander';
@@ -31,7 +31,7 @@ interface MirrorFlags extends ClientFlags, RangeFlags {
   readonly sourceLost?: boolean;
 }
 
-/** Between two lines of `--json`. */
+/** Interval between progress lines with `--json`. */
 const tellMs = 1_000;
 
 export function addMirrorCommand(program: Command): void {
@@ -44,7 +44,7 @@ export function addMirrorCommand(program: Command): void {
         '--to <cluster>',
         'the target cluster: host:port of one or more nodes, or a name from clusters.json',
       )
-        // No address is without a colon.
+        // Every address contains a colon, so anything else is a cluster name.
         .argParser((text) => (text.includes(':') ? parseEndpoints(text) : parseFilled(text)))
         .makeOptionMandatory(),
     )
@@ -109,7 +109,7 @@ async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> 
     );
 }
 
-/** How the target is reached: what flags say goes over what stands under a name. */
+/** The connection settings of the target. Flags override those of a named cluster. */
 function targetOf({ to, toCa, toCert, toKey, timeout }: MirrorFlags): ClientFlags {
   const named = typeof to === 'string' ? clusterNamed(to, toCert === undefined) : { endpoints: to };
   const { endpoints, ca, cert, key } = { ca: undefined, cert: undefined, key: undefined, ...named };

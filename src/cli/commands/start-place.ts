@@ -1,5 +1,5 @@
-// Which node `kvorum start` starts, and where: what its data folder knows, what the cluster file says and
-// what the flags add. A node that has joined needs nothing but its folder.
+// Resolves the configuration of `kvorum start` from the data directory, the cluster file and the flags. A
+// node that has joined needs only its data directory.
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,10 +14,10 @@ import { withClient, type ClientFlags } from '../terminal/options.js';
 import { say } from '../terminal/output.js';
 import { correctAddress, ignoredJoinFlags } from './join-retry.js';
 
-/** Changes of the members wait for each other. */
+/** A join may wait for other membership changes. */
 const joinTimeoutMs = 30_000;
 
-/** What `kvorum start` is told about joining, checked together. */
+/** The join flags of `kvorum start`, which are validated together. */
 interface JoinFlags {
   readonly join?: string;
   readonly token?: string;
@@ -36,18 +36,18 @@ export interface PlaceFlags extends JoinFlags {
 }
 
 export interface StartPlace {
-  /** What the node is called. */
+  /** The node's name. */
   readonly name: string;
   readonly dataDirectory: string;
-  /** Reads the cluster file, if there is one: again whenever it is called. */
+  /** Reads the cluster file, if there is one, on every call. */
   readCluster(): ClusterConfig;
-  /** How it joins, as long as it is part of no cluster. */
+  /** How to join. Set only while the node does not belong to a cluster. */
   readonly join: ServerOptions['join'];
 }
 
 /**
- * `signal`: ends the wait for a cluster to join. Throws `UsageError` for what is missing, `CONFIG` and what
- * the folder is refused with.
+ * `signal` aborts the wait for the cluster to join. Throws `UsageError` for missing flags, `CONFIG` for an
+ * invalid cluster file, or the error of an unusable data directory.
  */
 export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<StartPlace> {
   checkFlags(flags);
@@ -66,7 +66,7 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
       flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster, flags.memoryBudget);
     const listed = fromFile?.members.find(({ nodeId }) => nodeId === name)?.address;
     if (flags.restore !== undefined && listed === undefined) {
-      // Each node that names itself could be the first of its own list.
+      // Without a shared member list, every node could consider itself the first and restore its own cluster.
       throw new UsageError(`--restore needs a --cluster file that lists ${name}, the same for all nodes`);
     }
     // A join may be retried with a corrected cluster file.
@@ -98,13 +98,12 @@ export async function placeOf(flags: PlaceFlags, signal: AbortSignal): Promise<S
   };
 }
 
-/** A day: a time without a leader is no reason to fall silent. */
+/** One day, so that progress reporting outlasts a period without a leader. */
 const lookTimeoutMs = 86_400_000;
 
 /**
- * With `--join`: corrects the node's address if need be, and says how far the node is until it has caught up,
- * also when an earlier start has joined.
- * Never rejects.
+ * With `--join`: corrects the node's address if needed, and reports progress until it has caught up, even if
+ * it joined during an earlier start. Never rejects.
  */
 export async function followJoin(
   flags: JoinFlags,
@@ -127,7 +126,8 @@ export async function followJoin(
   try {
     await withClient(clientOf(flags.join), show, { signal });
   } catch {
-    // The node needs none of this: who answered at `--join` may be gone for long, and the log tells the rest.
+    // The node does not depend on this. The `--join` address may be long gone, and the node's log reports any
+    // real problem.
   }
 }
 
@@ -153,7 +153,10 @@ function checkFlags({ join, token, replace, learner, restore }: PlaceFlags): voi
   }
 }
 
-/** A cluster speaks TLS with all or with none: who joins asks it as a client, and is a member afterwards. */
+/**
+ * The join request is sent as a client, and the node then connects as a member. Both must use TLS, or
+ * neither.
+ */
 function checkSameTls(endpoint: string, isNodeSecure: boolean): void {
   const { ca, cert, key } = clientCertificates();
   const hasCertificates = (ca ?? cert ?? key) !== undefined;
@@ -218,13 +221,13 @@ function clientOf(endpoint: string): ClientFlags {
   return { endpoints: joinEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
 }
 
-/** What the commands of clients take from the environment. */
+/** The client TLS files from the environment. */
 function clientCertificates(): Pick<ClientFlags, 'ca' | 'cert' | 'key'> {
   const { KVORUM_CA: ca, KVORUM_CERT: cert, KVORUM_CERT_KEY: key } = process.env;
   return { ca, cert, key };
 }
 
-/** Says how far the newcomer is. */
+/** Reports that the node has joined. */
 function sayJoined(id: string, isLearner: boolean): void {
   const next = isLearner ? 'it replicates the data without voting' : 'it votes once it has caught up';
   say(`joined the cluster as ${id}; ${next} (see \`kvorum member list\`)`);

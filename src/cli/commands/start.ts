@@ -1,4 +1,4 @@
-// `kvorum start`: one node in this process, until a signal or a fatal fault ends it.
+// `kvorum start`: runs one node in this process until a signal or a fatal error stops it.
 
 import { Option, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';
@@ -20,13 +20,12 @@ interface StartFlags extends PlaceFlags {
   readonly health?: string;
   readonly insecure?: boolean;
   readonly logLevel: (typeof logLevels)[number];
-  /** Given by `kvorum chaos`: where the node keeps the notes that faults of its disk are made from. */
+  /** Set by `kvorum chaos`: the directory where the node writes the notes used to inject disk faults. */
   readonly chaosFolder?: string;
 }
 
 /**
- * After this long a node that was told to stop ends without having closed everything; its log makes that
- * safe.
+ * Time limit for a graceful stop. After it the process exits anyway, which the write-ahead log makes safe.
  */
 const stopTimeMs = 7_000;
 
@@ -102,7 +101,7 @@ function memoryBudgetOption(): Option {
 }
 
 async function runStart(flags: StartFlags): Promise<void> {
-  // LevelDB makes its files by the process's rules: no other account gets at what a node stores.
+  // LevelDB creates its files with the process's umask. Keep the data private to this account.
   process.umask(0o077);
   steadyHeapGrowth(process.execArgv);
   const stopRequested = listenForStop();
@@ -124,7 +123,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   let backup: BackupFile | undefined;
   try {
     if (flags.restore !== undefined) {
-      // Before a large file is read in vain.
+      // Check before reading what may be a large file.
       (await import('../../server/backup/restore-node.js')).checkMayRestore(name, cluster.members);
       (await import('../../server/local-folder.js')).checkNoMemberAt(dataDirectory);
       const { openBackupToRestore } = await import('../../server/backup/file.js');
@@ -140,13 +139,13 @@ async function runStart(flags: StartFlags): Promise<void> {
       ...(flags.listen === undefined ? {} : { listen: flags.listen }),
       ...(flags.health === undefined ? {} : { health: flags.health }),
       insecure: flags.insecure ?? false,
-      // Not a flag: those can be read by everybody on the machine.
+      // Not a flag, because every user on the machine can read command lines.
       passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
       ...(flags.chaosFolder === undefined ? {} : { chaosFolder: flags.chaosFolder }),
     });
   } catch (error) {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;
-    // It was about to join a cluster, or to restore one; the next start begins again.
+    // A join or restore was interrupted. The next start begins it again.
     if (flags.restore !== undefined) say(`kvorum ${name}: ${error.message}`);
     return await endProcess(exitCodes.ok);
   } finally {
@@ -160,14 +159,14 @@ async function runStart(flags: StartFlags): Promise<void> {
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;
   if (fatal !== undefined) say(`kvorum ${name} stopped: ${fatal.message}`);
-  // Nothing of a node that has ended may keep its process, whatever handle is still open.
+  // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
   await endProcess(fatal === undefined ? exitCodes.ok : exitCodeOf(fatal));
 }
 
 /**
- * SIGHUP asks a service to read its files again, but the kernel also sends it when the terminal of a process
- * is closed: then the node stops, as at SIGTERM, instead of staying behind unseen. A node with a channel to
- * its parent hears nothing of either (`listenForStop`).
+ * SIGHUP reloads the configuration. The kernel also sends it when the terminal closes, and the node then
+ * stops as on SIGTERM rather than running on unnoticed. A node with an IPC channel to its parent ignores
+ * SIGHUP (`listenForStop`).
  */
 function reloadOnHangUp(reload: () => void): void {
   const startedInTerminal = isatty(2);
@@ -179,9 +178,8 @@ function reloadOnHangUp(reload: () => void): void {
 }
 
 /**
- * Resolves at the first SIGTERM or SIGINT; a second one ends the process at once. A node started by `dev` or
- * `bench` has a channel to its parent: it stops when that closes, and leaves the keyboard's signals to the
- * parent.
+ * Resolves on the first SIGTERM or SIGINT; a second one exits immediately. A node started by `dev` or `bench`
+ * stops when its IPC channel closes, and leaves keyboard signals to the parent.
  */
 function listenForStop(): Promise<void> {
   return new Promise((resolve) => {
@@ -199,7 +197,7 @@ function listenForStop(): Promise<void> {
     if (managed) {
       process.on('SIGHUP', () => undefined);
       process.on('disconnect', () => stop(exitCodes.failure));
-      // Listening would keep a process alive whose node could not start.
+      // Otherwise the channel would keep the process alive after a failed start.
       process.channel?.unref();
       if (!process.connected) stop(exitCodes.failure);
     }

@@ -1,4 +1,4 @@
-// `kvorum status`: every node as it sees itself, and whether the cluster can serve.
+// `kvorum status`: shows the state that each node reports, and whether the cluster can serve requests.
 
 import type { Command } from 'commander';
 import type { ClusterStatus, KvorumClient, NodeReport } from '../../client/index.js';
@@ -20,8 +20,8 @@ export function addStatusCommand(program: Command): void {
 }
 
 /**
- * The status of every member. The first answer of a node tells the client who the other members are; when
- * some were not known before, all are asked again.
+ * The status of every member. The client learns the membership from the first round of responses, so a second
+ * round is needed to include all members.
  */
 export async function readWholeStatus(client: KvorumClient, timeoutMs: number): Promise<ClusterStatus> {
   const first = await client.status({ timeoutMs });
@@ -29,7 +29,7 @@ export async function readWholeStatus(client: KvorumClient, timeoutMs: number): 
   return client.status({ timeoutMs });
 }
 
-/** The status as one JSON document, in which what is not known is `null`. */
+/** The status as one JSON document, with `null` for unknown values. */
 function statusToJson(status: ClusterStatus): Record<string, unknown> {
   const { clusterId = null, leader = null, term, principal, nodes } = status;
   const { voters = null, learners = null, unavailable = null, notJoined = null } = status;
@@ -38,7 +38,7 @@ function statusToJson(status: ClusterStatus): Record<string, unknown> {
   return { clusterId, leader, term, principal, ...quorum, nodes };
 }
 
-/** What is wrong with the cluster: members differ, it does not serve, or it refuses writes, in this order. */
+/** The cluster's problems, in order of severity: diverged members, no quorum or leader, rejected writes. */
 export function findingOf(status: ClusterStatus): Finding | undefined {
   const differences = new Set(status.nodes.flatMap(({ difference }) => difference ?? []));
   const alarms = [...differences].map((words) => `alarm: ${words}`);
@@ -50,13 +50,13 @@ export function findingOf(status: ClusterStatus): Finding | undefined {
   return new Finding(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
 }
 
-/** Whether a majority of the voters has a leader, in words. */
+/** Whether a majority of the voters has a leader, with a one-line summary. */
 export function judge(status: ClusterStatus): { serving: boolean; words: string } {
   const reachable = status.nodes.filter((node) => node.reachable).length;
   const majority = Math.floor(status.nodes.length / 2) + 1;
   const count = `${reachable} of ${status.nodes.length} nodes reachable`;
   const { hasQuorum, voters, unavailable = [] } = status;
-  // The nodes know better than a client that reaches only some of them, or counts learners.
+  // Prefer the nodes' view: a client may reach only some of them, or count learners.
   if (hasQuorum === true) return { serving: true, words: `serving: ${count}` };
   if (voters !== undefined) {
     const available = voters.filter((id) => !unavailable.includes(id)).length;
@@ -72,7 +72,9 @@ export function judge(status: ClusterStatus): { serving: boolean; words: string 
     : { serving: false, words: `no leader: ${count}` };
 }
 
-/** What is shown of a node, the most important first: in a narrow terminal the last ones stand below. */
+/**
+ * The table's columns, the most important first. In a narrow terminal the last ones move to a second table.
+ */
 const columns: readonly (readonly [name: string, fact: (node: NodeReport) => string | undefined])[] = [
   ['node', ({ id }) => id],
   ['role', roleOf],
@@ -94,7 +96,7 @@ const columns: readonly (readonly [name: string, fact: (node: NodeReport) => str
 
 const figures = ['term', 'commit', 'applied', 'revision', 'process', 'data', 'log', 'free'];
 
-/** The status as aligned lines for people, the table in at most `width` characters. */
+/** Formats the status as text, with a table at most `width` characters wide. */
 export function statusLines(status: ClusterStatus, width = outputWidth()): string[] {
   const head = columns.map(([name]) => name);
   const rows = status.nodes.map((node) =>

@@ -1,5 +1,4 @@
-// `kvorum txn`: a transaction from a file, which is YAML or JSON with the fields that `txn` of the client
-// takes.
+// `kvorum txn`: runs a transaction from a YAML or JSON file with the same fields as the client's `txn`.
 
 import type { Command } from 'commander';
 import { readFile } from 'node:fs/promises';
@@ -18,13 +17,13 @@ export function addTransactionCommand(program: Command): void {
     .argument('<file>', 'YAML or JSON file with compare, success and failure; - reads it from stdin')
     .action(async (file: string, flags: ClientFlags & GuardFlags) => {
       const bytes = file === '-' ? await readStdin() : await fileOf(file);
-      // No other command waits for what reads YAML, nor opens its files.
+      // Imported here so that other commands do not pay for loading the YAML parser.
       const { parseTransaction } = await import('../terminal/transaction-file.js');
       const transaction = parseTransaction(bytes, file === '-' ? 'stdin' : file);
       const result = await withClient(flags, (client) =>
         client.txn(transaction, { guard: flags.guard, timeoutMs: flags.timeout }),
       );
-      // As of a put whose condition does not hold: scripts go on only with what was done.
+      // Same exit code as a failed conditional put, so that a script continues only after success.
       if (!result.succeeded) process.exitCode = exitCodes.conflict;
       if (flags.json) {
         await writeJson({ revision: result.revision, ...outcomeToJson(result) });
@@ -58,7 +57,7 @@ function resultToJson(result: StepResult): Record<string, unknown> {
   };
 }
 
-/** What was read, a line for each key; and how many were deleted. */
+/** One line for each key that was read, and the count of each delete. */
 function outcomeLines({ results }: TransactionOutcome, indent: string): string[] {
   return results.flatMap((result) => {
     const { entry, previous, entries = [], deleted, transaction } = result;

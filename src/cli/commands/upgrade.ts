@@ -1,5 +1,5 @@
-// `kvorum upgrade`: brings a cluster whose nodes all run a newer version to the newest format level that all
-// of them know. It says that there is no way down before it asks, and asks before it does anything.
+// `kvorum upgrade`: upgrades a cluster to the newest format level that all its nodes support. It first warns
+// that this cannot be undone, and asks for confirmation.
 
 import type { Command } from 'commander';
 import { KvorumError, type ClusterStatus } from '../../client/index.js';
@@ -48,12 +48,15 @@ async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void
   else await writeLine(`the cluster is at format level ${formatLevel}`);
 }
 
-/** `raise`: from this level to that one. */
+/** Either nothing to do, or an upgrade between two format levels. */
 export type UpgradePlan =
   | { readonly kind: 'nothing'; readonly level: number }
   | { readonly kind: 'raise'; readonly from: number; readonly to: number };
 
-/** What can be raised. Throws `UNAVAILABLE` when a node does not answer: what it knows cannot be told. */
+/**
+ * Determines the possible upgrade. Throws `UNAVAILABLE` if a node is unreachable, because its supported level
+ * is then unknown.
+ */
 export function planOf({ nodes, leader }: ClusterStatus): UpgradePlan {
   const silent = nodes.filter((node) => !node.reachable).map((node) => node.id);
   if (silent.length > 0) {
@@ -69,7 +72,7 @@ export function planOf({ nodes, leader }: ClusterStatus): UpgradePlan {
   return to > from ? { kind: 'raise', from, to } : { kind: 'nothing', level: from };
 }
 
-/** The levels of all nodes, for people. */
+/** Formats the format levels of all nodes as a table. */
 export function levelLines({ nodes }: ClusterStatus): string[] {
   const rows = nodes.map(({ id, reachable, version = '', formatLevel, formatLevelMax, protocolMax }) =>
     reachable

@@ -1,5 +1,5 @@
-// The command that `kvorum watch --exec` runs for each change. The change is in its environment, as far as it
-// fits there, and whole on its stdin.
+// Runs the command of `kvorum watch --exec` for one change. The command receives the complete change on
+// stdin, and the parts that fit in environment variables.
 
 import { once } from 'node:events';
 import type { Entry } from '../../client/index.js';
@@ -8,22 +8,22 @@ import { decodeText, escapeKey, jsonOf } from '../terminal/escapes.js';
 import { exitCodes, Finding } from '../terminal/exit-codes.js';
 import { noticeToJson, type Notice } from './watch-notices.js';
 
-/** Systems refuse longer ones, some from 32 KiB on. */
+/** Operating systems limit the size of a variable, some to 32 KiB. */
 const variableBytesMax = 16_384;
 
-/** `undefined` takes away what an outer command may have set. */
+/** `undefined` removes a variable inherited from an outer command. */
 interface Variables {
   readonly KVORUM_KIND: string;
   readonly KVORUM_REVISION: string;
-  /** As the next command takes it. */
+  /** Escaped, so that it can be passed to another kvorum command. */
   readonly KVORUM_KEY: string | undefined;
   readonly KVORUM_VALUE: string | undefined;
   readonly KVORUM_PREVIOUS: string | undefined;
 }
 
 /**
- * Resolves when the command has done its work; it need not read its stdin. Throws a `Finding` when it fails:
- * what it was run for is not done then.
+ * Resolves when the command succeeds, whether or not it read its stdin. Throws a `Finding` if it fails,
+ * because the change is then unprocessed.
  */
 export async function runFor(
   notice: Notice,
@@ -34,17 +34,17 @@ export async function runFor(
   const variables = variablesOf(notice);
   const child = supervisor.spawn(command, [], {
     shell: true,
-    // So that it can ask the same cluster.
+    // Lets the command connect to the same cluster.
     env: { ...process.env, ...connection, ...variables },
     stdio: ['pipe', 'inherit', 'inherit'],
   });
   child.stdin?.on('error', () => undefined);
   child.stdin?.end(`${jsonOf(noticeToJson(notice))}\n`);
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
-  // What it left behind in the background may never read it.
+  // A background process that inherited the pipe may never read it.
   child.stdin?.destroy();
   if (code === 0) return;
-  // Ctrl-C reaches the command too, and may reach it first.
+  // Ctrl-C also reaches the command, possibly before this process.
   const isInterrupted = signal === 'SIGINT' || code === exitCodes.interrupted;
   const { KVORUM_KIND: kind, KVORUM_REVISION: revision, KVORUM_KEY: key } = variables;
   const subject = `${kind}${key === undefined ? '' : ` of ${key}`} at revision ${revision}`;
@@ -69,7 +69,7 @@ function variablesOf(notice: Notice): Variables {
   };
 }
 
-/** The value as it stands, if a variable can hold it: text without zero bytes, and not too long. */
+/** The raw value, if a variable can hold it: text without NUL bytes, within the size limit. */
 function variableOf(entry: Entry | undefined): string | undefined {
   if (entry === undefined || entry.value.length > variableBytesMax) return undefined;
   const text = decodeText(entry.value);

@@ -1,18 +1,19 @@
-// What `kvorum watch` tells of: one thing at a time, as a line for people or as JSON.
+// Splits watch batches into the individual notices that `kvorum watch` prints, and formats them as text or
+// JSON.
 
 import type { WatchBatch, WatchEvent } from '../../client/index.js';
 import { escapeBytes, escapeKey } from '../terminal/escapes.js';
 import { absentToJson, entryToJson } from '../terminal/output.js';
 import { valueOf } from './history.js';
 
-/** Around all entries there are, which come in place of changes that cannot be told. */
+/** Marks the start or end of a resync, which sends the current entries in place of unavailable changes. */
 interface Boundary {
   readonly boundary: 'resync' | 'synced';
   readonly revision: number;
   readonly reason?: string | undefined;
 }
 
-/** `more`: further ones of the same revision follow. */
+/** `more` is true if further events of the same revision follow. */
 export type Notice = Boundary | { readonly event: WatchEvent; readonly more: boolean };
 
 export function* noticesOf(batch: WatchBatch): Generator<Notice> {
@@ -38,7 +39,10 @@ export function noticeToJson(notice: Notice): Record<string, unknown> {
   };
 }
 
-/** No key can be taken for a boundary: in a key a backslash is followed by another one, or by an x. */
+/**
+ * A boundary cannot be confused with a key: in an escaped key, a backslash is followed by another backslash
+ * or by x.
+ */
 export function lineOf(notice: Notice): string {
   if ('boundary' in notice) {
     const { revision, boundary, reason } = notice;

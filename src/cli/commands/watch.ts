@@ -1,5 +1,5 @@
-// `kvorum watch`: what changes, as it happens, printed or given to a command. However it ends, it says from
-// where to go on, so that nothing is missed in between.
+// `kvorum watch`: prints changes as they happen, or runs a command for each. On exit it prints the revision
+// to resume from, so that no change is missed.
 
 import type { Command } from 'commander';
 import type { KvorumClient, Watch, WatchOptions } from '../../client/index.js';
@@ -67,9 +67,12 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     for (const signal of ['SIGUSR1', 'SIGUSR2'] as const)
       process.on(signal, () => supervisor.forward(signal));
   }
-  // For programs there is only what they can read.
+  // With --json, stderr carries only JSON.
   const stalls = flags.json ? undefined : setInterval(tellerOfStalls(watch), lookMs);
-  /** The first revision that was not told, or not all of it; `undefined` before anything can be left out. */
+  /**
+   * The first revision that has not been fully delivered, or `undefined` until there is a position to resume
+   * from.
+   */
   let next: number | undefined;
   if (!options.current) {
     watch.started.then(
@@ -89,7 +92,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
       }
       if (!batch.more) next = batch.revision + 1;
     }
-    // What other keys were written counts too: history may not reach back to the last change of these.
+    // Also skip revisions that changed only other keys: the last matching change may have been compacted.
     if (next !== undefined) next = Math.max(next, watch.status.revision + 1);
   } catch (error) {
     if (endedBy === undefined) throw error;
@@ -109,10 +112,10 @@ async function tell(notice: Notice, flags: WatchFlags, supervisor: Supervisor | 
 }
 
 const lookMs = 1_000;
-/** Looks in a row: a watch that goes from one node to another is stalled for a moment. */
+/** Consecutive polls before a stall is reported. A watch stalls briefly whenever it moves to another node. */
 const stalledLooks = 3;
 
-/** To be called now and then: says when no node knows what is newest, and when one does again. */
+/** Returns a function to call periodically, which reports when the watch stalls and when it resumes. */
 function tellerOfStalls(watch: Watch): () => void {
   let looks = 0;
   return () => {

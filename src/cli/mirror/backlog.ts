@@ -1,16 +1,16 @@
-// Changes that have arrived from the source and are not in the target yet. What one revision did stays
-// together; revisions that follow each other are written at once, each key as the last of them left it. So a
-// mirror keeps up however long a write takes. Must never give a part of a revision.
+// Buffers source changes that are not yet written to the mirror's target. Consecutive revisions are merged
+// into one write with the last value of each key, so the mirror keeps up even when writes are slow. A
+// revision is never returned in part.
 
 import type { WatchBatch, WriteStep } from '../../client/index.js';
 import { isMirrored } from './copy.js';
 
 export interface BacklogStep {
-  /** Of the source: after these writes the target equals it. */
+  /** The source revision that the target matches after these writes. */
   readonly revision: number;
-  /** Keys of that revision, and of those before it that are written with it. */
+  /** The writes of that revision and of the earlier ones merged with it. */
   readonly writes: readonly WriteStep[];
-  /** When the first of it had arrived. */
+  /** When the oldest of these changes arrived. */
   readonly arrivedMs: number;
 }
 
@@ -21,12 +21,12 @@ interface SourceRevision {
   bytes: number;
 }
 
-/** What is written at once, unless one revision alone is larger. */
+/** Limits of one step, unless a single revision is larger. */
 const writesMax = 1_000;
 const bytesMax = 262_144;
-/** Beyond this the source has to wait. */
+/** Above this size, the mirror stops reading from the source (backpressure). */
 const waitingBytesMax = 4 * bytesMax;
-/** What a revision takes, and each of its keys, beside the bytes of keys and values. */
+/** Estimated overhead per revision and per key, in addition to key and value bytes. */
 const overheadBytes = 100;
 
 /** Splits writes into pieces that each fit into one transaction. */
@@ -50,7 +50,7 @@ export function piecesOf(writes: readonly WriteStep[]): WriteStep[][] {
 
 export class Backlog {
   private revisions: SourceRevision[] = [];
-  /** Those that can be taken; a further one has not arrived as a whole. */
+  /** The number of complete revisions. One more may have arrived in part. */
   private whole = 0;
   private bytes = 0;
 
@@ -62,7 +62,7 @@ export class Backlog {
     return this.whole > 0 && this.bytes > waitingBytesMax;
   }
 
-  /** When the oldest of it has arrived. */
+  /** When the oldest buffered change arrived. */
   get sinceMs(): number | undefined {
     return this.revisions[0]?.arrivedMs;
   }
@@ -75,7 +75,7 @@ export class Backlog {
       this.revisions.push(last);
     }
     for (const { key, keyText, entry } of events) {
-      // What was put under a lease is nothing that the target has.
+      // Leased keys are not mirrored, so a put with a lease becomes a delete.
       const isPut = entry !== undefined && isMirrored(entry);
       if (!isPut && !isMirrored({ keyText, leaseId: 0 })) continue;
       const step = isPut ? { put: key, value: entry.value } : { delete: key };
@@ -87,7 +87,10 @@ export class Backlog {
     if (!more) this.whole++;
   }
 
-  /** The oldest revisions, as many as are written at once; `undefined`: none is whole. */
+  /**
+   * Removes and merges the oldest revisions, up to the limits of one step. Returns `undefined` if none is
+   * complete.
+   */
   take(): BacklogStep | undefined {
     const [first] = this.revisions;
     if (this.whole === 0 || first === undefined) return undefined;

@@ -1,23 +1,22 @@
-// The copy of a range: what the target lacks is put, what it has beyond is deleted, what is equal is left
-// alone. Both sides are read in the order of their keys, side by side, so that memory is bounded and the copy
-// can go on behind any key.
+// The mirror's initial copy: puts the keys that are missing or different in the target, and deletes its extra
+// keys. Both sides are merged in key order, so memory is bounded and the copy can resume after any key.
 
 import type { Entry, WriteStep } from '../../client/index.js';
 import { recordKey } from './record.js';
 
 export interface CopyStep {
   readonly writes: readonly WriteStep[];
-  /** After these, the target equals the source up to this key. */
+  /** After these writes, the target matches the source up to this key. */
   readonly through: Uint8Array;
 }
 
-/** Of one step; one larger value is allowed. */
+/** Limits of one step, which its last value may exceed. */
 const writesMax = 500;
 const bytesMax = 524_288;
-/** Without anything to write the place is still kept now and then. */
+/** Progress is saved after this many keys, even if there is nothing to write. */
 const keysMax = 10_000;
 
-/** `source`, `target`: entries in the order of their keys. */
+/** `source` and `target` must be in key order. */
 export async function* copySteps(
   source: AsyncIterable<Entry> | Iterable<Entry>,
   target: AsyncIterable<Entry>,
@@ -44,8 +43,8 @@ export async function* copySteps(
 }
 
 /**
- * Whether a key is mirrored. One that ends with a lease is not: it belongs to a client that is alive there,
- * and nobody would delete it here.
+ * Whether a key is mirrored. A leased key is not: it belongs to a client of the source, and would never
+ * expire in the target.
  */
 export function isMirrored({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseId'>): boolean {
   return leaseId === 0 && keyText !== recordKey;
@@ -57,7 +56,7 @@ async function* mirrored(entries: AsyncIterable<Entry> | Iterable<Entry>): Async
 
 type Pair = readonly [key: Uint8Array, left: Entry | undefined, right: Entry | undefined];
 
-/** Every key that either side has. */
+/** Merges two sorted streams, yielding each key with its entry on either side. */
 async function* pairs(
   left: AsyncGenerator<Entry, void>,
   right: AsyncGenerator<Entry, void>,

@@ -1,5 +1,5 @@
-// How a mirror keeps up: changes are read while earlier ones are written, one write at a time. Ends with an
-// error where history does not reach back to what is missing: nothing is skipped.
+// Replicates changes after the mirror's initial copy. It keeps reading while one write at a time is in
+// flight. If the needed history has been compacted, it fails rather than skip changes.
 
 import type { Kvorum, RangeSelection, Watch, WatchStatus } from '../../client/index.js';
 import { Backlog, type BacklogStep } from './backlog.js';
@@ -8,20 +8,20 @@ import type { MirrorEnv } from './outages.js';
 export interface FollowOptions {
   readonly source: Kvorum;
   readonly range: RangeSelection | undefined;
-  /** Of the source: the target has everything through it. */
+  /** The source revision that the target already matches. */
   readonly from: number;
-  /** Ends when the target has this revision; `undefined`: never. */
+  /** Stop when the target reaches this revision. `undefined` means never. */
   readonly until: number | undefined;
   readonly env: MirrorEnv;
   readonly signal: AbortSignal;
-  /** Brings the target to this revision; without writes it equals it already. */
+  /** Advances the target to the step's revision. A step without writes updates only the record. */
   readonly write: (step: BacklogStep) => Promise<void>;
 }
 
 const lookMs = 200;
 /**
- * While nothing changes the record still moves on, so that history reaches back to it: that is kept for a
- * minute at least.
+ * The record advances this often while idle, so that its revision stays within the source's history, which is
+ * kept for at least a minute.
  */
 const idleWriteMs = 10_000;
 
@@ -29,15 +29,15 @@ export class Follower {
   private readonly options: FollowOptions;
   private readonly watch: Watch;
   private readonly backlog = new Backlog();
-  /** Settles with the write that is under way; never rejects. */
+  /** Settles when the write in flight ends. Never rejects. */
   private writing: Promise<void> = Promise.resolve();
   private isWriting = false;
-  /** Why no further write is made. */
+  /** The error that stopped further writes. */
   private failure: unknown;
   private reached: number;
   private wroteMs: number;
   private slowestMs = 0;
-  /** Where the watch was at the last look. */
+  /** The watch's position at the previous poll. */
   private placeBefore = 0;
 
   constructor(options: FollowOptions) {
@@ -48,12 +48,12 @@ export class Follower {
     this.watch = source.watch({ ...range, startAfter: from, resync: false, signal });
   }
 
-  /** The newest revision of the source that was heard of, and whether there may be newer ones. */
+  /** The newest known source revision, and whether the watch is up to date. */
   get heard(): WatchStatus {
     return this.watch.status;
   }
 
-  /** The longest that a change took from here to the target since this was asked last. */
+  /** The longest time from a change's arrival to its write, since the previous call. */
   takeLagMs(): number {
     const nowMs = this.options.env.nowMs();
     const lagMs = Math.max(this.slowestMs, nowMs - (this.backlog.sinceMs ?? nowMs));
@@ -72,7 +72,7 @@ export class Follower {
       }
     } finally {
       stopLooking();
-      // What has arrived is still written, whatever ended the watch.
+      // Write the buffered changes, regardless of why the watch ended.
       while (this.isWriting) await this.writing;
     }
     if (this.failure !== undefined) throw this.failure;
@@ -102,10 +102,10 @@ export class Follower {
     });
   }
 
-  /** Lets the record follow a source in which other keys change, or none. */
+  /** Advances the record when no mirrored key changes. */
   private look(): void {
-    // A batch that is just being handed over counts as taken, and is not in the backlog yet. It is by the
-    // next look.
+    // Use the previous poll's position: the watch already counts a batch that is being delivered but is not
+    // yet in the backlog.
     const revision = this.placeBefore;
     const { revision: place = 0, sub } = this.watch.position ?? {};
     this.placeBefore = sub === undefined ? place : place - 1;

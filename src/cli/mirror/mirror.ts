@@ -1,6 +1,6 @@
-// A cluster's keys in another cluster: first a copy as of one revision, then everything that changes after.
-// How far it is stands in the target (record.ts), so it goes on exactly there whenever it was ended. Where it
-// cannot be sure that nothing is missing it stops and says what to do.
+// Mirrors one cluster's keys to another: copies them at one revision, then replicates every later change.
+// Progress is stored in the target (record.ts), so the mirror resumes exactly where it stopped. If changes
+// may be missing, it fails with instructions.
 
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../../client/index.js';
 import { takeoverRevision } from '../../server/backup/takeover.js';
@@ -24,32 +24,33 @@ import { MirrorTarget } from './target.js';
 export interface MirrorOptions {
   readonly source: Kvorum;
   readonly target: Kvorum;
-  /** `undefined`: all keys. */
+  /** `undefined` means all keys. */
   readonly range: RangeSelection | undefined;
-  /** Copy everything anew, whatever the target holds. */
+  /** Copy everything again, even if the target has data. */
   readonly overwrite: boolean;
-  /** End once the target has what the source had at the start, and leave a target that is no mirror. */
+  /**
+   * Stop once the target has everything that the source had at the start, and make the target independent.
+   */
   readonly switchOver: boolean;
-  /** Drawn at random. */
+  /** A random ID of this mirror process. */
   readonly writer: string;
   readonly env: MirrorEnv;
   readonly signal: AbortSignal;
 }
 
-/** Where a mirror is. */
 export interface MirrorProgress {
   readonly phase: MirrorRecord['phase'];
-  /** Of the source: copied as of it; or the target equals it. */
+  /** The source revision that is being copied, or that the target matches. */
   readonly revision: number;
-  /** Of the target. */
+  /** The target's own revision. */
   readonly targetRevision: number;
-  /** Of the source: the newest that was heard of. */
+  /** The newest known revision of the source. */
   readonly sourceRevision: number;
-  /** Whether that is the newest there is. */
+  /** Whether `sourceRevision` is up to date. */
   readonly state: WatchStatus['state'];
-  /** The longest that a change took since this was asked last. */
+  /** The longest replication delay since the previous report. */
   readonly lagMs: number;
-  /** Keys that were written since this process began. */
+  /** Keys written since this process started. */
   readonly written: number;
   readonly trouble: string | undefined;
 }
@@ -60,7 +61,7 @@ export class Mirror {
   private readonly options: MirrorOptions;
   private readonly outages: Outages;
   private readonly target: MirrorTarget;
-  /** As the target has it; `undefined` until it is known where to go on. */
+  /** The record as stored in the target. `undefined` until the resume position is known. */
   private record: MirrorRecord | undefined;
   private follower: Follower | undefined;
   private written = 0;
@@ -71,7 +72,7 @@ export class Mirror {
     this.target = new MirrorTarget(options.target, this.outages, options.signal);
   }
 
-  /** `undefined`: it has not begun. */
+  /** `undefined` until the mirror has started. */
   progress(): MirrorProgress | undefined {
     const { record, follower, written } = this;
     if (record === undefined) return undefined;
@@ -83,7 +84,7 @@ export class Mirror {
     };
   }
 
-  /** Ends with an error, or when the switch-over is done. */
+  /** Runs until an error occurs or the switch-over completes. */
   async run(): Promise<void> {
     const { switchOver } = this.options;
     const record = await this.begin();
@@ -126,7 +127,7 @@ export class Mirror {
     return record;
   }
 
-  /** Throws `IDENTITY` where a mirror would follow itself. */
+  /** The source's cluster ID. Throws `IDENTITY` if the mirror would follow itself, directly or in a cycle. */
   private async sourceId(): Promise<string> {
     const { source, target, signal } = this.options;
     const entry = await this.outages.untilAnswered('source', () => source.get(recordKey, { signal }));
@@ -187,7 +188,7 @@ export class Mirror {
     const { source, target, range, signal } = this.options;
     const { revision, through: after } = begun;
     const rest = { ...range, after, signal };
-    // Before the first write there is nothing, and no revision to read at.
+    // Revision 0 is the empty store, and cannot be read.
     const wanted = revision === 0 ? [] : entriesOf(this.outages, 'source', source, { ...rest, revision });
     const found = entriesOf(this.outages, 'target', target, rest);
     for await (const { writes, through } of copySteps(wanted, found)) {
@@ -232,7 +233,10 @@ export class Mirror {
     this.written += writes.length;
   }
 
-  /** History that is gone has one of two reasons, and each its way on. */
+  /**
+   * Explains a `COMPACTED` error: either the source is a different cluster, or the mirror fell too far
+   * behind.
+   */
   private async explained(error: unknown): Promise<unknown> {
     const { record, options } = this;
     if (!KvorumError.is(error, 'COMPACTED') || record === undefined) return error;

@@ -1,23 +1,23 @@
-// What a mirror does while a cluster cannot be reached: it waits, and says so. Only what will not pass by
-// itself ends it.
+// Retries a mirror's requests while a cluster is unreachable, and records the reason for progress reports.
+// Only permanent errors stop the mirror.
 
 import { KvorumError, type Entry, type Kvorum, type RangeOptions } from '../../client/index.js';
 
 export interface MirrorEnv {
   nowMs(): number;
   pause(delayMs: number): Promise<unknown>;
-  /** Calls `look` again and again, until what it returns is called. */
+  /** Calls `look` periodically until the returned function is called. */
   every(intervalMs: number, look: () => void): () => void;
 }
 
 /** One of the two clusters. */
 type Side = 'source' | 'target';
 
-/** Before a cluster is asked again that has just failed to answer. */
+/** Delay before a retry. */
 const pauseMs = 500;
 
 export class Outages {
-  /** Who does not answer, and why; `undefined`: all do. */
+  /** Which cluster is not responding and why, or `undefined` if both are. */
   trouble: string | undefined;
   private readonly env: MirrorEnv;
 
@@ -25,7 +25,7 @@ export class Outages {
     this.env = env;
   }
 
-  /** Resolves when it is time to ask again; throws the error where that would not help. */
+  /** Waits before a retry, or rethrows the error if it is permanent. */
   async outlast(who: Side, error: unknown): Promise<void> {
     const passes =
       KvorumError.is(error) &&
@@ -37,7 +37,7 @@ export class Outages {
     await this.env.pause(pauseMs);
   }
 
-  /** `ask`, again and again until it is answered. */
+  /** Retries `ask` until it succeeds or fails permanently. */
   async untilAnswered<T>(who: Side, ask: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
@@ -51,7 +51,7 @@ export class Outages {
   }
 }
 
-/** The entries of a range one by one, however long that takes and whoever fails meanwhile. */
+/** Iterates over a range, resuming after the last key on a transient failure. */
 export async function* entriesOf(
   outages: Outages,
   who: Side,
@@ -68,7 +68,7 @@ export async function* entriesOf(
       }
       return;
     } catch (error) {
-      // At no fixed revision it goes on with what is there now.
+      // A read without a fixed revision can continue at the current one.
       const isLate = KvorumError.is(error, 'COMPACTED') && range.revision === undefined;
       if (!isLate) await outages.outlast(who, error);
     }

@@ -1,28 +1,27 @@
-// What a mirror keeps in its target: of which cluster it is, and how far. It is written in the transaction of
-// every step, so it is true at each revision of the target, and its history tells which revision of the
-// source each of them equals.
+// The mirror record in the target, which identifies the source and stores the progress. Every step writes it
+// in the same transaction as the data, so its history maps each target revision to a source revision.
 
 import { KvorumError, type RangeSelection } from '../../client/index.js';
 import { decodeText } from '../terminal/escapes.js';
 import { bytesToJson } from '../terminal/output.js';
 
-/** An ordinary key, which no mirror copies. */
+/** An ordinary key, which is never mirrored. */
 export const recordKey = 'kvorum/mirror';
 
-/** Which keys are mirrored, as it stands in the record; `{}`: all. */
+/** The mirrored range as stored in the record. `{}` means all keys. */
 export type RangeText = Readonly<Record<string, string>>;
 
 export interface MirrorRecord {
-  /** The id of the cluster that is copied. */
+  /** The source's cluster ID. */
   readonly source: string;
   readonly range: RangeText;
   /** `released`: the target has taken over from a lost source, and no mirror may write to it. */
   readonly phase: 'copying' | 'following' | 'released';
-  /** Of the source: as of which keys are copied; or which the target equals. */
+  /** The source revision that is being copied, or that the target matches. */
   readonly revision: number;
-  /** While copying: all keys up to this one are there; `undefined`: none is. */
+  /** While copying: the last key copied, or `undefined` at the start. */
   readonly through: Uint8Array | undefined;
-  /** Drawn by each process: two never write the same record. */
+  /** A random ID per process, so that two mirrors never write identical records. */
   readonly writer: string;
   /** The target also holds a part of this later revision, which is too large for one transaction. */
   readonly partial?: number | undefined;
@@ -47,7 +46,7 @@ export function encodeRecord({ through, ...facts }: MirrorRecord): Uint8Array {
   return Buffer.from(JSON.stringify({ ...facts, ...place }));
 }
 
-/** `undefined`: no mirror has written this. */
+/** Returns `undefined` if the value is not a mirror record. */
 export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
   let fields: Partial<Record<string, unknown>>;
   try {
@@ -75,11 +74,14 @@ function throughOf({ through, throughBase64 }: Partial<Record<string, unknown>>)
   return typeof through === 'string' ? Buffer.from(through) : undefined;
 }
 
-/** What ends every refusal to go on by itself. */
+/** Appended to every error that prevents a mirror from resuming. */
 export const overwriteAdvice =
   "--overwrite copies everything again, and deletes the target's keys that the source does not have";
 
-/** Refuses a target that has taken over. `--overwrite` is not enough: it may stand in a service file. */
+/**
+ * The error for a target that has taken over. `--overwrite` does not bypass it, because a service file may
+ * always pass that flag.
+ */
 export function releasedError({ source, revision }: MirrorRecord): KvorumError {
   return new KvorumError(
     'CONFLICT',
@@ -87,7 +89,7 @@ export function releasedError({ source, revision }: MirrorRecord): KvorumError {
   );
 }
 
-/** Why a mirror cannot go on from the record; `undefined`: it can. */
+/** The error that prevents resuming from the record, or `undefined` if there is none. */
 export function refusalOf(
   record: MirrorRecord | undefined,
   wanted: Pick<MirrorRecord, 'source' | 'range'>,

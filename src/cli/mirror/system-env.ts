@@ -1,4 +1,4 @@
-// The clock and the timers of a mirror in a process of its own, or of a chaos run.
+// The real clock and timers for a mirror, used by `kvorum mirror` and chaos runs.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MirrorEnv } from './outages.js';

@@ -1,13 +1,13 @@
-// The target of a mirror: every step is one transaction, which holds only while the record is the one that
-// this process has written or found last. So a step is done once however often it is sent, and two mirrors
-// never mix: who comes second stops.
+// Writes to a mirror's target. Each step is one transaction, conditional on the record being the one that
+// this process last read or wrote. A retried step is therefore applied once, and of two concurrent mirrors
+// the one that loses the race stops.
 
 import { KvorumError, type Kvorum, type TransactionResult, type WriteStep } from '../../client/index.js';
 import type { Outages } from './outages.js';
 import { encodeRecord, recordKey, type MirrorRecord } from './record.js';
 
 export class MirrorTarget {
-  /** Of the target, at which it had the record; 0: there is none. */
+  /** The record's `modRevision` in the target, or 0 if there is no record. */
   revision = 0;
   /** The target's own revision at the last `read`. */
   readRevision = 0;
@@ -21,7 +21,7 @@ export class MirrorTarget {
     this.signal = signal;
   }
 
-  /** What the record holds; from now on nobody else may change it. */
+  /** Reads the record. Later writes fail if another client has changed it. */
   async read(): Promise<Uint8Array | undefined> {
     const { client, signal } = this;
     const { entry, revision } = await this.outages.untilAnswered('target', () =>
@@ -32,7 +32,7 @@ export class MirrorTarget {
     return entry?.value;
   }
 
-  /** Does all of it, with the record, or nothing. */
+  /** Atomically applies the writes and stores the record. */
   async write(writes: readonly WriteStep[], record: MirrorRecord): Promise<void> {
     const value = encodeRecord(record);
     const done = await this.commit([...writes, { put: recordKey, value }]);
@@ -40,13 +40,13 @@ export class MirrorTarget {
       this.revision = done.revision;
       return;
     }
-    // An earlier copy of this very step may have been done, of which the answer was lost.
+    // An earlier attempt of this step may have succeeded, with its response lost.
     const entry = await this.current();
     if (entry === undefined || Buffer.compare(entry.value, value) !== 0) throw overtaken();
     this.revision = entry.modRevision;
   }
 
-  /** The target is no mirror any more. */
+  /** Deletes the record, which makes the target an independent cluster. */
   async release(): Promise<void> {
     const { succeeded } = await this.commit([{ delete: recordKey }]);
     if (!succeeded && (await this.current()) !== undefined) throw overtaken();

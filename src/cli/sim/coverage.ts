@@ -1,20 +1,20 @@
-// The table of what happened in the seeds: by groups, each with how often, in how many seeds, in how many it
-// should be at least, and what it means.
+// Formats the coverage table of `kvorum sim`. Each row has a coverage point's count, its share of seeds, the
+// required minimum and a description.
 
 import { groupCounts } from '../../sim/run/marks.js';
 import { paint } from '../terminal/output.js';
 
-/** Over all seeds. */
+/** Totals over all seeds. */
 export interface CoverageCount {
   readonly sum: number;
-  /** In how many it happened. */
+  /** The number of seeds in which it occurred. */
   readonly seeds: number;
 }
 
-/** Less room for words makes them unreadable; then lines are longer than the terminal. */
+/** Minimum width of the description column, even if lines then exceed the terminal's width. */
 const wordsWidthMin = 30;
 
-/** `width`: of the terminal; without it every mark has one line. */
+/** `width` is the terminal's width. Without it, lines are not wrapped. */
 export function coverageLines(
   counts: ReadonlyMap<string, CoverageCount>,
   seeds: number,
@@ -52,7 +52,7 @@ function percent(share: number): string {
   return `${value > 0 && value < 1 ? value.toFixed(1) : value.toFixed(0)} %`;
 }
 
-/** Lines of at most so many letters, the later ones shorter by 2; a longer word has a line of its own. */
+/** Wraps text to `width`, and continuation lines to 2 less. A longer word gets its own line. */
 function wrap(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = '';

@@ -1,5 +1,5 @@
-// Which options of `kvorum sim` go together. One that would be ignored is refused: whoever gave it expects it
-// to count.
+// Validates combinations of `kvorum sim` options. An option that would have no effect is rejected rather than
+// ignored.
 
 import { manySeeds } from '../../sim/run/marks.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -14,7 +14,7 @@ export interface SimFlags {
   readonly replay?: string;
   readonly messages?: boolean;
   readonly traceJson?: string;
-  /** Absent: only of seeds, not of a replay. */
+  /** By default, failing seeds are shrunk and replays are not. */
   readonly shrink?: boolean;
   readonly out?: string;
   readonly floors?: boolean;
@@ -25,8 +25,8 @@ export interface SimFlags {
 export const seedsDefault = 100;
 
 /**
- * Throws `UsageError` that names both options. `isGiven`: whether the flag was given and is no default;
- * `shrinkFlags`: which of `shrink` and `no-shrink` were.
+ * Throws a `UsageError` that names both options. `isGiven` returns whether a flag was given explicitly.
+ * `shrinkFlags` holds whichever of `shrink` and `no-shrink` were given.
  */
 export function refuseContradictions(
   flags: SimFlags,

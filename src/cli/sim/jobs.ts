@@ -1,4 +1,4 @@
-// What the command `sim` and its worker threads say to each other, and what a run comes to. Plain data.
+// The messages between `kvorum sim` and its worker threads, and the classification of failed runs.
 
 import type { InvariantId } from '../../sim/checkers/violations.js';
 import type { Divergence } from '../../sim/run/determinism.js';
@@ -7,9 +7,9 @@ import type { Plan } from '../../sim/plan/plan.js';
 import type { ShrinkProgress } from '../../sim/run/shrink.js';
 import type { SimulationResult } from '../../sim/run/simulator.js';
 
-/** One thing for a worker to do; it answers with one `RunReport` or `ShrinkReport`, or with `error`. */
+/** A task for a worker, which responds with a `RunReport`, a `ShrinkReport` or an error. */
 export type Job =
-  /** `verify`: run it twice and compare, also when nothing broke. */
+  /** With `verify`, the seed runs twice to check determinism, even if it passes. */
   | {
       readonly kind: 'seed';
       readonly seed: number;
@@ -17,11 +17,11 @@ export type Job =
       readonly verify: boolean;
     }
   | { readonly kind: 'plan'; readonly plan: Plan; readonly detail: 'words' | 'full' }
-  /** Runs the plan and writes its trace as lines of JSON. */
+  /** Runs the plan and writes its trace as JSON lines. */
   | { readonly kind: 'record'; readonly plan: Plan; readonly path: string }
   | { readonly kind: 'shrink'; readonly plan: Plan; readonly secondsMax: number };
 
-/** What a run came to. */
+/** The result of one run. */
 export interface RunReport {
   readonly seed: number;
   readonly hash: string;
@@ -32,7 +32,7 @@ export interface RunReport {
   readonly violations: SimulationResult['violations'];
   readonly divergence?: Divergence;
   readonly coverage: Readonly<Record<string, number>>;
-  /** With the plan: only of a failed run, or when it was asked for. */
+  /** The trace and plan are included only for a failed run, or on request. */
   readonly trace?: readonly string[];
   readonly plan?: Plan;
 }
@@ -47,13 +47,13 @@ export type Answer =
   | { readonly kind: 'ran'; readonly report: RunReport }
   | { readonly kind: 'shrinking'; readonly progress: ShrinkProgress }
   | { readonly kind: 'shrunk'; readonly shrunk: ShrinkReport }
-  /** The simulator itself fell over. */
+  /** The simulator itself crashed. */
   | { readonly kind: 'error'; readonly message: string };
 
-/** What kind of failure a run is; `undefined`: it passed. */
+/** The categories of failed runs. */
 export type FailureKind = 'safety' | 'liveness' | 'determinism' | 'exception';
 
-/** The worst first: of several kinds in one run of the command the first one gives the exit code. */
+/** In order of severity. The most severe kind that occurred determines the exit code. */
 export const failureKinds: readonly FailureKind[] = ['safety', 'exception', 'determinism', 'liveness'];
 
 const livenessIds = new Set([

@@ -1,21 +1,20 @@
-// The worker threads of `kvorum sim`. Each does one job at a time; one that dies or does not come to an end
-// is a finding about its job and is replaced. `stop` ends them all at once, in the middle of whatever they
-// do.
+// The worker thread pool of `kvorum sim`. Each worker runs one job at a time. A worker that crashes or hangs
+// fails its job and is replaced. `stop` terminates all workers immediately.
 
 import { Worker } from 'node:worker_threads';
 import type { Answer, Job } from './jobs.js';
 import type * as simWorker from './worker.js';
 
-/** The file of the worker; the type ties it to this one. */
+/** The worker's module. `SimWorker` below records the dependency as a type import. */
 const workerUrl = new URL('./worker.js', import.meta.url);
 export type SimWorker = typeof simWorker;
 
-/** A run takes seconds; one that takes this long never ends. */
+/** A run normally takes seconds, so one that takes this long is treated as hung. */
 const jobPatienceMs = 300_000;
-/** The heap of one worker, megabytes. */
+/** Heap limit of one worker. */
 const heapMegabytesMax = 256;
 
-/** What a job came to; `undefined`: the pool was stopped before. */
+/** A job's result, or `undefined` if the pool was stopped first. */
 export type JobResult = Exclude<Answer, { kind: 'shrinking' }> | undefined;
 
 export class SimPool {
@@ -28,7 +27,7 @@ export class SimPool {
     return this.stopped;
   }
 
-  /** Runs a job on a worker of its own for that time. Never rejects. */
+  /** Runs a job on an idle or new worker. Never rejects. */
   run(job: Job, onProgress?: (answer: Extract<Answer, { kind: 'shrinking' }>) => void): Promise<JobResult> {
     if (this.stopped) return Promise.resolve(undefined);
     const worker = this.idle.pop() ?? this.start();
@@ -59,7 +58,7 @@ export class SimPool {
     });
   }
 
-  /** Ends everything at once; jobs under way come to `undefined`. */
+  /** Terminates all workers. Running jobs resolve with `undefined`. */
   stop(): void {
     this.stopped = true;
     for (const cancel of [...this.onStop]) cancel();
@@ -74,7 +73,7 @@ export class SimPool {
 
   private end(worker: Worker): void {
     this.workers.delete(worker);
-    // What it still says about its end is of no interest.
+    // Ignore errors from a worker that is being terminated.
     worker.on('error', () => undefined);
     void worker.terminate();
   }

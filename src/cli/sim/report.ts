@@ -1,4 +1,4 @@
-// What `kvorum sim` gathers over its seeds and how it says it: sums, coverage, failures, exit code.
+// Aggregates the results of `kvorum sim` over all seeds: totals, coverage, failures and the exit code.
 
 import { exitCodes } from '../terminal/exit-codes.js';
 import { manySeeds, missedMarks } from '../../sim/run/marks.js';
@@ -6,25 +6,23 @@ import { paint } from '../terminal/output.js';
 import { coverageLines } from './coverage.js';
 import { failureKindOf, failureKinds, type FailureKind, type RunReport } from './jobs.js';
 
-/** A run that failed, as it is reported. */
+/** A failed run. */
 export interface Failure {
   readonly seed: number;
   readonly kind: FailureKind;
-  /**
-   * The promise that broke; `determinism` when two runs differed, `exception` when the simulator fell over.
-   */
+  /** The violated invariant, `determinism` if two runs differed, or `exception` if the simulator crashed. */
   readonly promise: string;
   readonly where: string;
   readonly message: string;
   readonly families: readonly string[];
   readonly nodes: number;
-  /** Files written about it. */
+  /** The commands that replay the saved plan files. */
   readonly files: string[];
-  /** Faults and operations of the smallest plan found. */
+  /** The number of faults and operations in the shrunk plan. */
   events?: number;
 }
 
-/** More failures are only counted. */
+/** Failures beyond this number are only counted. */
 export const failuresKept = 20;
 
 export class SimReport {
@@ -37,12 +35,12 @@ export class SimReport {
   private virtualMs = 0;
   private verified = 0;
   interrupted = false;
-  /** Something that was asked for could not be written. */
+  /** Requested output could not be written. */
   isIncomplete = false;
-  /** Whether meeting too little of what is rare is a failure too; only over `manySeeds`. */
+  /** Whether insufficient coverage is a failure. Checked only with at least `manySeeds` seeds. */
   hasFloors = false;
   readonly failures: Failure[] = [];
-  /** Sum over all seeds, and seeds it occurred in. */
+  /** For each coverage point, its total count and the number of seeds in which it occurred. */
   private readonly coverage = new Map<string, { sum: number; seeds: number }>();
   private readonly kinds = new Map<FailureKind, number>();
 
@@ -50,7 +48,7 @@ export class SimReport {
     this.firstSeed = firstSeed;
   }
 
-  /** Takes in a run; the failure if it is one that is kept. */
+  /** Adds a run. Returns its failure, unless it passed or `failuresKept` is reached. */
   add(report: RunReport, isVerified: boolean): Failure | undefined {
     this.seeds++;
     this.events += report.events;
@@ -66,14 +64,14 @@ export class SimReport {
     return kind === undefined ? undefined : this.fail(kind, failureOf(report, kind));
   }
 
-  /** The simulator fell over in a seed. */
+  /** Adds a seed in which the simulator crashed. */
   addError(seed: number, message: string): Failure | undefined {
     this.seeds++;
     const facts = { promise: 'exception', where: 'simulator', message, families: [], nodes: 0, files: [] };
     return this.fail('exception', { seed, kind: 'exception', ...facts });
   }
 
-  /** The clock of the rates stops. */
+  /** Stops the clock used for the rates. */
   end(): void {
     this.endedMs ??= performance.now();
   }
@@ -95,7 +93,7 @@ export class SimReport {
     return this.isIncomplete ? exitCodes.failure : exitCodes.ok;
   }
 
-  /** Rare things that happened in too few seeds; `undefined` when that was not looked at. */
+  /** The coverage points that occurred in too few seeds, or `undefined` if coverage was not checked. */
   private get missed(): ReturnType<typeof missedMarks> | undefined {
     if (!this.hasFloors || this.seeds < manySeeds) return undefined;
     return missedMarks(this.seeds, (mark) => this.seedsWith(mark));
@@ -124,7 +122,7 @@ export class SimReport {
     };
   }
 
-  /** `width`: of the terminal, if there is one. */
+  /** `width` is the terminal's width, if there is a terminal. */
   lines(width?: number): string[] {
     const lines: string[] = [];
     if (this.coverage.size > 0) lines.push(...coverageLines(this.coverage, this.seeds, width), '');
@@ -183,7 +181,7 @@ function failureOf(report: RunReport, kind: FailureKind): Failure {
   return { ...facts, promise: 'determinism', where: 'simulator', message };
 }
 
-/** A failure in words, with the commands that show it again. */
+/** Describes a failure, with the commands that reproduce it. */
 function failureLines({
   seed,
   kind,

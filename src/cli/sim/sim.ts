@@ -1,6 +1,5 @@
-// `kvorum sim`: the production node in a virtual world with faults, seed after seed, and every promise
-// checked. What a seed does is decided by the seed alone; a failure is written down as a plan that can be run
-// again.
+// `kvorum sim`: runs the production node in a deterministic simulation with injected faults, and checks every
+// invariant. The seed alone determines a run, and a failure is saved as a plan that can be replayed.
 
 import { availableParallelism } from 'node:os';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -26,17 +25,20 @@ import type { RunReport } from './jobs.js';
 import { SimPool } from './pool.js';
 import { type Failure, SimReport } from './report.js';
 
-/** Every so many-th seed is run twice, whether it fails or not. */
+/** One seed in this many runs twice to check determinism, even if it passes. */
 const verifyEvery = 50;
-/** How long the first failure may be made smaller. */
+/** Time limit for shrinking the first failure. */
 const shrinkSecondsMax = 60;
 
-/** Of `--out`. */
+/** The default of `--out`. */
 const defaultFolder = 'kvorum-sim';
 
 export function addSimCommand(program: Command): void {
   const command = program.command('sim');
-  /** Of `--shrink` and `--no-shrink`, which set one flag: those that were given. */
+  /**
+   * Which of `--shrink` and `--no-shrink` were given. Both set the same option, so this is tracked
+   * separately.
+   */
   const shrinkFlags = new Set<string>();
   for (const name of ['shrink', 'no-shrink']) command.on(`option:${name}`, () => shrinkFlags.add(name));
   command
@@ -100,7 +102,7 @@ Exit codes: 0 all seeds passed, 1 the command itself failed or --floors found to
 
 async function runSim(flags: SimFlags): Promise<void> {
   const plan = flags.replay === undefined ? undefined : planToReplay(flags.replay, flags);
-  // Seeds that pass write nothing: only who names a folder is refused for it.
+  // Passing seeds write nothing, so check the directory up front only if it was given explicitly.
   if (flags.out !== undefined && (plan === undefined || flags.shrink === true))
     checkFolder('--out', flags.out);
   if (flags.traceJson !== undefined) checkFile('--trace-json', flags.traceJson);
@@ -172,7 +174,7 @@ async function search(flags: SimFlags, pool: SimPool, report: SimReport, firstPl
 }
 
 async function shrinkFailure(flags: SimFlags, pool: SimPool, failure: Failure, plan: Plan): Promise<void> {
-  // Two runs that differ cannot be made small by running.
+  // A nondeterministic failure cannot be reproduced reliably, so it cannot be shrunk.
   if (failure.kind === 'determinism' || pool.isStopped) return;
   let words = '';
   const progress = new Progress(`shrinking seed ${failure.seed}:`, () => words);
@@ -207,7 +209,7 @@ async function replay(flags: SimFlags, plan: Plan, pool: SimPool): Promise<void>
   await conclude(flags, pool, report);
 }
 
-/** Writes the trace for `--trace-json`. Its file was looked at before the run, but a disk can be full. */
+/** Writes the trace for `--trace-json`. The file was checked before the run, but the disk may be full. */
 async function record(flags: SimFlags, pool: SimPool, report: SimReport, plan: Plan): Promise<void> {
   const { traceJson: path } = flags;
   if (path === undefined) return;
@@ -226,9 +228,7 @@ async function conclude(flags: SimFlags, pool: SimPool, report: SimReport): Prom
       await writeLine(line);
 }
 
-/**
- * Writes what is needed to look into a failure. A folder that cannot be written must not hide the failure.
- */
+/** Saves a failure's plan and trace. A write error must not hide the failure. */
 function keep(folder: string, failure: Failure, { plan, trace }: RunReport, name: string): void {
   if (plan === undefined) return;
   try {
@@ -242,7 +242,10 @@ function keep(folder: string, failure: Failure, { plan, trace }: RunReport, name
   }
 }
 
-/** The plan that is drawn for a seed, when `text` is one and no file has that name; else that of the file. */
+/**
+ * Generates the plan for a seed if `text` is a number and not an existing file. Otherwise reads the plan
+ * file.
+ */
 function planToReplay(text: string, flags: SimFlags): Plan {
   const isSeed = /^\d+$/.test(text) && Number(text) <= 0xffff_ffff && !existsSync(text);
   if (isSeed) return planOf(Number(text), planOptions(flags));
@@ -275,7 +278,7 @@ function planFromFile(path: string): Plan {
   }
 }
 
-/** What to say of a file that is the plan of `kvorum chaos`; `undefined` of every other. */
+/** The error message for a plan file of `kvorum chaos`, or `undefined` for any other file. */
 function chaosPlanWords(text: string, path: string): string | undefined {
   try {
     const { seed, nodes, durationMs } = JSON.parse(text) as Record<string, unknown>;
@@ -296,7 +299,7 @@ function planOptions({ nodes, faults, shape }: SimFlags): PlanOptions {
   };
 }
 
-/** A number stands for itself, any other text for the number it hashes to. */
+/** A 32-bit number is used as is. Any other text is hashed. */
 export function parseSeed(text: string): number {
   if (text === '') throw new InvalidArgumentError('It must be a number or non-empty text.');
   const isNumber = /^\d+$/.test(text) && Number(text) <= 0xffff_ffff;

@@ -1,5 +1,5 @@
-// A worker thread of `kvorum sim`: runs one job after the other. All of the simulator's work is done here, so
-// that the command itself can draw, listen to Ctrl-C and end it at any moment.
+// A worker thread of `kvorum sim`, which runs jobs one at a time. Simulations run here so that the main
+// thread can show progress and respond to Ctrl-C.
 
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
@@ -12,9 +12,9 @@ import { shrinkPlan } from '../../sim/run/shrink.js';
 import { runSimulation, type SimulationResult } from '../../sim/run/simulator.js';
 import type { Answer, Job, RunReport } from './jobs.js';
 
-/** Lines of a trace are written to the file in pieces of about this size. */
+/** The trace is written in chunks of about this size. */
 const pieceLength = 1_048_576;
-/** Between two reports of a shrinking. */
+/** Interval between progress reports while shrinking. */
 const progressMs = 100;
 
 const port = parentPort;
@@ -26,7 +26,7 @@ port?.on('message', (job: Job) => {
   }
 });
 
-/** Where it comes from matters, unless it is from the operating system, such as ENOSPC for a trace. */
+/** Includes the stack trace, except for system errors such as ENOSPC. */
 function wordsOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return 'syscall' in error ? error.message : (error.stack ?? error.message);

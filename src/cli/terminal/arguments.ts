@@ -1,13 +1,13 @@
-// What a shell and its surroundings do to arguments before a command sees them.
+// Checks on the raw command line before it is parsed.
 
 import { UsageError } from './exit-codes.js';
 
-/** What Node makes of bytes that are not UTF-8, and half characters, which it would make into the same. */
+/** Node decodes invalid UTF-8 as U+FFFD, and encodes an unpaired surrogate as U+FFFD too. */
 const lostBytes = /\ufffd|\p{Surrogate}/u;
 
 /**
- * Throws `UsageError` for an argument that does not hold what was typed: different bytes would become one
- * key. What was typed in UTF-8 passes, apart from U+FFFD itself, which cannot be told from them.
+ * Throws `UsageError` for an argument that was not valid UTF-8, since different bytes would otherwise become
+ * the same key. A literal U+FFFD is indistinguishable from such bytes and is also rejected.
  */
 export function checkArguments(argv: readonly string[]): void {
   const broken = argv.find((argument) => lostBytes.test(argument));
@@ -17,7 +17,7 @@ export function checkArguments(argv: readonly string[]): void {
   );
 }
 
-/** What other stores call our commands. */
+/** Command names in other stores, and their kvorum equivalents. */
 const otherNames: Readonly<Record<string, string>> = {
   ...{ set: 'put', write: 'put', add: 'put', read: 'get', show: 'get' },
   ...{
@@ -31,14 +31,14 @@ const otherNames: Readonly<Record<string, string>> = {
   },
 };
 
-/** Throws `UsageError` for the name that a command has elsewhere. */
+/** Throws a `UsageError` that suggests the kvorum equivalent of another store's command. */
 export function checkCommandName(argv: readonly string[]): void {
   const [name = ''] = argv;
   if (!Object.hasOwn(otherNames, name)) return;
   throw new UsageError(`unknown command ${name}: use kvorum ${otherNames[name]}`);
 }
 
-/** Whether a command line asks for JSON. What follows `--` is no option. */
+/** Whether the command line has `--json`. Arguments after `--` are not options. */
 export function asksForJson(argv: readonly string[]): boolean {
   const end = argv.indexOf('--');
   return argv.slice(0, end === -1 ? undefined : end).includes('--json');

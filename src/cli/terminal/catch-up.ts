@@ -1,6 +1,6 @@
-// Says how far a node is that has joined, until it has caught up. Only the leader knows how much is missing,
-// only the node how much of a snapshot has come. In whole lines: the log of the node goes to stderr as well,
-// and would tear one that is redrawn.
+// Reports a joining node's progress until it has caught up. It combines the leader's view of the lag with the
+// node's snapshot progress. It prints whole lines, because the node's log on stderr would garble a redrawn
+// one.
 
 import type { ClusterMember } from '../../client/index.js';
 import { formatBytes } from './output.js';
@@ -9,7 +9,7 @@ const lookMs = 500;
 /** A line every five seconds. */
 const looksPerLine = 10;
 
-/** What the leader and the node itself say of it at one moment. */
+/** One sample of the node's progress, from the leader and from the node itself. */
 export interface CatchUpLook extends Pick<ClusterMember, 'entriesBehind' | 'trouble'> {
   readonly commitIndex: number;
   readonly appliedIndex: number;
@@ -17,15 +17,15 @@ export interface CatchUpLook extends Pick<ClusterMember, 'entriesBehind' | 'trou
 }
 
 export interface CatchUpSurroundings {
-  /** `undefined`: the node is no member any more. */
+  /** Returns `undefined` if the node is no longer a member. */
   look(): Promise<CatchUpLook | undefined>;
   wait(ms: number): Promise<void>;
   say(line: string): void;
 }
 
-/** Resolves when there is no more to say. Rejects as `look` and `wait` do. */
+/** Resolves when the node has caught up or was removed. Rejects if `look` or `wait` rejects. */
 export async function showCatchUp({ look, wait, say }: CatchUpSurroundings): Promise<void> {
-  // Under writes it is always a little behind: it is there when it has what the leader had a look ago.
+  // Under write load the node always lags slightly, so the goal is the leader's index at the previous poll.
   let goal = Infinity;
   for (let looks = 0; ; looks++) {
     const now = await look();

@@ -1,6 +1,6 @@
-// Clusters by name: `clusters.json` of this account says where each of them is, and with which certificates
-// it is reached. Errors name the file and the field. Whoever could write it could lead commands to a cluster
-// of his own, so nobody else may.
+// Resolves `--cluster-name` from the user's `clusters.json`, which maps names to endpoints and TLS files. The
+// file must not be writable by other users, who could redirect commands to their own cluster. Errors include
+// the file and the field.
 
 import type { Command } from 'commander';
 import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
@@ -14,17 +14,17 @@ import { subjectNamesOf } from '../../certificates/x509.js';
 import { parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
 
-/** What the file says of a cluster; paths are from the root. */
+/** One cluster's entry, with absolute paths. */
 export interface NamedCluster {
   readonly endpoints: readonly string[];
   readonly ca: string | undefined;
   readonly cert: string | undefined;
   readonly key: string | undefined;
-  /** Whose certificate `cert` is. */
+  /** The user that `cert` must identify. */
   readonly user: string | undefined;
 }
 
-/** Throws; `words` follow the place in the file. */
+/** Throws an error that has the file and field, followed by `words`. */
 type Refuse = (field: keyof NamedCluster | '', words: string) => never;
 
 const fieldNames = ['endpoints', 'ca', 'cert', 'key', 'user'] as const;
@@ -33,9 +33,9 @@ const example =
   '{ "shop": { "endpoints": ["db1:7401"], "ca": "ca.crt", "cert": "me.crt", "key": "me.key" } }';
 
 /**
- * Gives a command that was told the name of a cluster what it was not told otherwise. A name from the
- * environment is the last that counts; one that was given to the command itself counts more than all that the
- * environment says, which may be about another cluster. Throws `UsageError`.
+ * Fills in a command's connection options from the named cluster. Explicit flags always win. A name from the
+ * environment ranks below the other variables. A name given as a flag overrides them, because they may
+ * describe another cluster. Throws `UsageError`.
  */
 export function takeNamedCluster(command: Command): void {
   const name = command.getOptionValue('clusterName') as string | undefined;
@@ -46,7 +46,9 @@ export function takeNamedCluster(command: Command): void {
   for (const option of missing) command.setOptionValueWithSource(option, cluster[option], 'config');
 }
 
-/** What stands under a name. `usesCert`: its certificate is the one that counts. Throws `UsageError`. */
+/**
+ * Looks up a cluster. With `usesCert`, also checks its certificate against its `user`. Throws `UsageError`.
+ */
 export function clusterNamed(name: string, usesCert: boolean): NamedCluster {
   const path = clustersPath();
   const refuse: Refuse = (field, words) => {
@@ -59,11 +61,11 @@ export function clusterNamed(name: string, usesCert: boolean): NamedCluster {
 
 function clustersPath(): string {
   const { XDG_CONFIG_HOME: folder = '' } = process.env;
-  // As the standard has it, a relative path there counts for nothing.
+  // The XDG specification says to ignore a relative path.
   return join(isAbsolute(folder) ? folder : join(homedir(), '.config'), 'kvorum', 'clusters.json');
 }
 
-/** What stands in the file under this name, whatever it is. */
+/** The file's entry for this name, not yet validated. */
 function fieldsOf(path: string, name: string): unknown {
   let clusters: unknown;
   try {
@@ -85,12 +87,12 @@ function fieldsOf(path: string, name: string): unknown {
   throw new UsageError(`${path} has no cluster ${name}; it has ${names === '' ? 'none' : names}`);
 }
 
-/** The content of a file that nobody else can write. */
+/** Reads a file, after checking that other users cannot write to it. */
 function readOwn(path: string): Uint8Array {
   const descriptor = openSync(path, 'r');
   try {
     const { mode, uid } = fstatSync(descriptor);
-    // Windows has neither accounts of this kind nor such modes.
+    // Windows has no POSIX user IDs or modes.
     const account = process.getuid?.();
     if (account !== undefined && uid !== account && uid !== 0) {
       throw new UsageError(`${path} belongs to another account, which could redirect you to another cluster`);
@@ -144,7 +146,7 @@ function endpointsOf(value: unknown, refuse: Refuse): string[] {
   }
 }
 
-/** So that nobody acts as somebody else for having mixed up two files. */
+/** Checks that the certificate identifies the expected user, to catch mixed-up files. */
 function checkUser({ user, cert }: NamedCluster, refuse: Refuse): void {
   if (user === undefined) return;
   if (cert === undefined) return refuse('user', 'requires the field cert');

@@ -1,4 +1,4 @@
-// Addresses of nodes as they are written on the command line.
+// Parses node addresses on the command line.
 
 import { InvalidArgumentError } from 'commander';
 
@@ -8,12 +8,12 @@ const address = String.raw`(?:\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+):(\d{1,5})`;
 const addressPattern = new RegExp(`^${address}$`);
 const endpointPattern = new RegExp(`^(?:wss?://)?${address}$`);
 
-/** `a:1,b:2` as a list. The port of each is 1 to 65535; an IPv6 address stands in brackets. */
+/** Parses a list such as `a:1,b:2`. Ports are 1 to 65535, and IPv6 addresses are in brackets. */
 export function parseAddresses(text: string): string[] {
   return listOf(text, addressPattern);
 }
 
-/** As `parseAddresses`, and each may begin with `wss://` or `ws://`: with TLS or without. */
+/** Like `parseAddresses`, but also allows a `wss://` (TLS) or `ws://` prefix. */
 export function parseEndpoints(text: string): string[] {
   return listOf(text, endpointPattern);
 }

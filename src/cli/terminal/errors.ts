@@ -1,6 +1,5 @@
-// How a command says that it failed: in words for people, or with `--json` as one object, the last line on
-// stderr. That holds for every way to end with another code than 0, apart from signals that end the process
-// at once.
+// Reports a command's failure as text or, with `--json`, as one object on the last line of stderr. This
+// covers every non-zero exit, except by a signal that kills the process.
 
 import { CommanderError, InvalidArgumentError } from 'commander';
 import { ConflictError, KvorumError } from '../../client/index.js';
@@ -16,22 +15,22 @@ import {
 } from './exit-codes.js';
 import { entryToJson, paint, say, sayAtOnce } from './output.js';
 
-/** Characters of a value that a conflict shows. */
+/** How many characters of the current value a conflict shows. */
 const shownCharactersMax = 200;
 
 export class ErrorReporter {
   private readonly json: boolean;
   private isSaid = false;
 
-  /** `json`: the command was asked for JSON. */
+  /** `json` is whether the command has `--json`. */
   constructor(json: boolean) {
     this.json = json;
     process.on('exit', (code) => this.onExit(code));
   }
 
-  /** Says what went wrong and returns the exit code. */
+  /** Prints the error and returns the exit code. */
   report(error: unknown): number {
-    // Help and version are no errors.
+    // Commander also throws after printing the help or version.
     if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.ok;
     const code = error instanceof CommanderError ? exitCodes.usage : exitCodeOf(error);
     if (this.json) {
@@ -41,13 +40,13 @@ export class ErrorReporter {
       // A value parser that was called outside of commander, which therefore printed nothing.
       say(`${paint('red', 'error')}: ${visible(error.message)}`);
     } else if (!(error instanceof CommanderError)) {
-      // What commander throws it has printed already.
+      // Commander has already printed its own errors.
       for (const line of errorLines(error)) say(line);
     }
     return code;
   }
 
-  /** Says that kvorum itself has a fault, and ends the process. */
+  /** Reports a bug in kvorum and exits. */
   endWithBug(error: unknown): never {
     const exitCode = exitCodes.failure;
     this.isSaid = true;
@@ -56,7 +55,7 @@ export class ErrorReporter {
     process.exit(exitCode);
   }
 
-  /** Some commands print what they found and end with its code: then the code is all there is to say. */
+  /** Emits the JSON error for commands that only set an exit code after printing their result. */
   private onExit(exitCode: number): void {
     if (!this.json || this.isSaid || exitCode === exitCodes.ok) return;
     const kind = (Object.keys(exitCodes) as ExitKind[]).find((name) => exitCodes[name] === exitCode);
@@ -65,7 +64,7 @@ export class ErrorReporter {
   }
 }
 
-/** `keyNotFound` as `KEY_NOT_FOUND`. */
+/** Converts `keyNotFound` to `KEY_NOT_FOUND`. */
 function codeOf(kind: ExitKind): string {
   return kind.replace(/[A-Z]/g, '_$&').toUpperCase();
 }
@@ -78,7 +77,7 @@ function errorToJson(error: unknown): Record<string, unknown> {
     return { ...json, current: error.current === undefined ? null : entryToJson(error.current) };
   }
   if (error instanceof CommanderError) {
-    // It is thrown with these words when help was printed since there was no command.
+    // Commander throws this code after printing the help for a missing command.
     const message = error.code === 'commander.help' ? 'no command was given' : error.message;
     return { code: 'USAGE', message: message.replace(/^error: /, '') };
   }
@@ -104,7 +103,7 @@ function errorLines(error: unknown): string[] {
   }
   if (error instanceof CommandEnd) return [];
   if (error instanceof Finding) return [paint('red', visible(error.message))];
-  // An error of the operating system, such as EACCES, says enough with its message.
+  // A system error such as EACCES needs no stack trace.
   if (error instanceof UsageError || (error instanceof Error && 'syscall' in error))
     return [`${paint('red', 'error')}: ${visible(error.message)}`];
   return [`${paint('red', 'error')}: ${stackOf(error)}`];

@@ -1,6 +1,6 @@
-// Bytes and foreign text as visible characters, and back. What comes from outside (keys, values, messages of
-// servers, names of nodes, arguments) never reaches a terminal as a control sequence. A key is written the
-// same way wherever it is printed and wherever it is given: what a command printed can be given to the next.
+// Escapes and unescapes bytes and untrusted text, so that keys, values, server messages, node names and
+// arguments never reach a terminal as control sequences. Keys use the same escapes in input and output, so a
+// printed key can be passed to another command.
 
 import { Buffer } from 'node:buffer';
 import { hiddenCharacters, visibleJson } from '../../base/text.js';
@@ -17,7 +17,7 @@ export function decodeText(bytes: Uint8Array): string | undefined {
 }
 
 const hiddenCharacter = new RegExp(`[${hiddenCharacters}]`, 'g');
-/** U+FFFD too: on a command line it stands for bytes that were lost, and is refused (`checkArguments`). */
+/** Also escapes U+FFFD, which `checkArguments` rejects on a command line. */
 const notVerbatim = new RegExp(`[${hiddenCharacters}\\ufffd\\\\]`, 'g');
 
 const lineEscapes = new Map([
@@ -35,8 +35,8 @@ export function escapeBytes(bytes: Uint8Array): string {
 }
 
 /**
- * As `escapeBytes`, in the form that keys are given in (`parseKey`), for every shell: the next command takes
- * no key for an option, and no space at its ends gets lost, of whatever script it is.
+ * Like `escapeBytes`, in the form that `parseKey` reads. It also escapes a leading hyphen and any Unicode
+ * space at either end, so that the key survives a shell and is not taken for an option.
  */
 export function escapeKey(bytes: Uint8Array): string {
   return escapeWith(bytes, hexOf).replace(/^[-\s]|\s$/g, hexOf);
@@ -74,12 +74,12 @@ export function parseKey(text: string): Uint8Array {
   );
 }
 
-/** Foreign text as visible characters on one line; a backslash of its own stays one. */
+/** Escapes the control characters of untrusted text for one line. Backslashes are unchanged. */
 export function visible(text: string): string {
   return text.replace(hiddenCharacter, (character) => lineEscapes.get(character) ?? hexOf(character));
 }
 
-/** As `visible`, for text of several lines: line feeds and tabs stay, and so do backslashes. */
+/** Like `visible`, but keeps line feeds and tabs. */
 export function visibleLines(text: string): string {
   return text.replace(hiddenCharacter, (character) =>
     /[\n\t]/.test(character) ? character : hexOf(character),
@@ -89,7 +89,7 @@ export function visibleLines(text: string): string {
 /** The colours of `paint`, line feeds and tabs, or a character to escape. */
 const lineParts = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
 
-/** What commands print to people: whatever got into it, nothing but lines, tabs and colours has an effect. */
+/** Escapes every control character except line feeds, tabs and the colours of `paint`. */
 export function harmless(lines: string): string {
   return lines.replace(lineParts, (part) => (part.length > 1 || /[\n\t]/.test(part) ? part : hexOf(part)));
 }

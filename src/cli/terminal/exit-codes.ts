@@ -1,12 +1,12 @@
-// What a command's exit code says. A stable contract for scripts, listed in the README; never renumbered.
+// The CLI's exit codes, and the errors that map to them. Scripts rely on the numbers, so they never change.
 
 import { KvorumError, type ErrorCode } from '../../client/index.js';
 
 export const exitCodes = {
   ok: 0,
-  /** Anything that has no number of its own, a bug included. */
+  /** Any failure without a more specific code, including a bug. */
   failure: 1,
-  /** The command line, an environment variable, the cluster file or an argument is wrong, or too large. */
+  /** The command line, an environment variable, the cluster file or an argument is invalid or too large. */
   usage: 2,
   keyNotFound: 3,
   /** A condition (`--if-revision`, `--if-absent`) did not hold. */
@@ -14,25 +14,28 @@ export const exitCodes = {
   /** No leader, no quorum, or a node at its limits: the same command can succeed later. */
   unavailable: 5,
   timeout: 6,
-  /** The nodes let this user in no more, or the lease is somebody else's. */
+  /** The nodes no longer accept this user, or the lease belongs to another user. */
   denied: 7,
-  /** `lock`: others may have had it while the command still ran. */
+  /** `lock`: another client may have held the lock while the command was running. */
   lockLost: 8,
-  /** `sim`, `chaos`: a promise was broken; `status`: members differ; `scrub`: a node is corrupt. */
+  /**
+   * `sim`, `chaos`: a safety guarantee was violated. `status`: members have diverged. `scrub`: a node is
+   * corrupt.
+   */
   safety: 10,
-  /** `sim`, `chaos`: the cluster did not come to rest although everything worked. */
+  /** `sim`, `chaos`: the cluster did not recover after the faults were healed. */
   liveness: 11,
   /** `sim`: two runs of one plan differed. */
   determinism: 12,
-  /** `sim`, `chaos`: something threw, or a node stopped without a reason. */
+  /** `sim`, `chaos`: an exception was thrown, or a node stopped unexpectedly. */
   exception: 13,
-  /** Ended by Ctrl-C (128 + SIGINT). */
+  /** Interrupted by Ctrl-C (128 + SIGINT). */
   interrupted: 130,
 } as const;
 
 export type ExitKind = keyof typeof exitCodes;
 
-/** What each code means: for the page of the command line, and for errors that have no words of their own. */
+/** The description of each code, for docs/command-line.md and for errors without a message. */
 export const exitCodeWords: Readonly<Record<ExitKind, string>> = {
   ok: 'success',
   failure: 'failure; see the error message',
@@ -53,14 +56,14 @@ export const exitCodeWords: Readonly<Record<ExitKind, string>> = {
   interrupted: 'interrupted by Ctrl-C',
 };
 
-/** A wrong command line; the message names the option. Exit code 2. */
+/** An invalid command line. The message names the option. Exit code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
 /**
- * A command did its work and has printed what it found, and that has an exit code of its own: a key that does
- * not exist, a cluster that does not serve.
+ * A command ran correctly, but its result has a non-zero exit code, such as a missing key or an unavailable
+ * cluster.
  */
 export class Finding extends Error {
   override readonly name = 'Finding';
@@ -72,7 +75,7 @@ export class Finding extends Error {
   }
 }
 
-/** The command that was run for the user has ended: its exit code is passed on, and all else it has said. */
+/** The user's child command failed. Its exit code is passed on, and no message is printed. */
 export class CommandEnd extends Error {
   override readonly name = 'CommandEnd';
   readonly exitCode: number;
@@ -123,6 +126,6 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof Finding) return exitCodes[error.kind];
   if (error instanceof CommandEnd) return error.exitCode;
   if (!KvorumError.is(error)) return exitCodes.failure;
-  // A code of a newer server is not in the table.
+  // A newer server may send a code that is not in the table.
   return Object.hasOwn(exitCodeByError, error.code) ? exitCodeByError[error.code] : exitCodes.failure;
 }

@@ -1,5 +1,5 @@
-// Folders and files that options name: whether they can be written is found out before work begins, since a
-// run of hours must not end in front of a closed door. All errors name the option, the path and the errno.
+// Checks and creates the output paths that options name. They are checked up front, so that a run of hours
+// does not fail at its end on an unwritable path. Errors include the option, the path and the errno.
 
 import {
   closeSync,
@@ -16,22 +16,22 @@ import { dirname, join, resolve } from 'node:path';
 import { UsageError } from './exit-codes.js';
 
 /**
- * Makes the folder and what is missing above it, for this account alone. Level by level: where a file system
- * answers ENOENT to every new folder, such as /proc, Node's own recursive mkdir tries for ever. Throws
- * `UsageError`.
+ * Creates the directory and its missing parents, accessible only to the owner. Throws `UsageError`. It goes
+ * level by level, because Node's recursive mkdir loops forever on file systems such as /proc that always
+ * return ENOENT.
  */
 export function makeFolder(option: string, path: string): void {
   for (const folder of levelsOf(option, path).missing) {
     try {
       mkdirSync(folder, { mode: 0o700 });
     } catch (error) {
-      // Another process may have made it meanwhile.
+      // Another process may have created it in the meantime.
       if (!isFolder(folder)) throw refusal(option, path, 'cannot be created', error);
     }
   }
 }
 
-/** Throws `UsageError` when the folder cannot be made or nothing can be put into it. Leaves no trace. */
+/** Throws `UsageError` if the directory cannot be created or written to. Leaves nothing behind. */
 export function checkFolder(option: string, path: string): void {
   const { lowest } = levelsOf(option, path);
   try {
@@ -41,21 +41,23 @@ export function checkFolder(option: string, path: string): void {
   }
 }
 
-/** Throws `UsageError` when the file cannot be written. What is in it stays; none is made. */
+/**
+ * Throws `UsageError` if the file cannot be written. Neither changes an existing file nor leaves a new one.
+ */
 export function checkFile(option: string, path: string): void {
   try {
     const isNew = !existsSync(path);
-    // To open a pipe and close it again is an end of its own.
+    // Opening and closing a FIFO would send EOF to its reader.
     if (!isNew && statSync(path).isFIFO()) return;
     closeSync(openSync(path, 'a'));
-    // A link to a file that was not there stays a link.
+    // For a dangling symlink, remove the file that was just created and keep the link.
     if (isNew) unlinkSync(realpathSync(path));
   } catch (error) {
     throw refusal(option, path, 'cannot be written', error);
   }
 }
 
-/** The lowest folder on the way to `path` that exists, and those below it, the highest first. */
+/** The deepest existing directory on `path`, and the missing ones under it, outermost first. */
 function levelsOf(option: string, path: string): { lowest: string; missing: string[] } {
   const missing: string[] = [];
   for (let at = resolve(path); ; at = dirname(at)) {
@@ -63,7 +65,7 @@ function levelsOf(option: string, path: string): { lowest: string; missing: stri
       if (statSync(at).isDirectory()) return { lowest: at, missing };
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      // On Windows the highest folder, a drive, need not be there.
+      // On Windows even the root, a drive, may not exist.
       const isGone = (code === 'ENOENT' || code === 'ENOTDIR') && dirname(at) !== at;
       if (!isGone) throw refusal(option, path, 'cannot be used', error);
       missing.unshift(at);

@@ -1,6 +1,6 @@
-// The lock that guards a write, as text: the key by which it is held, `@`, and the token. `kvorum lock` gives
-// it to its command in KVORUM_GUARD, so that whatever kvorum writes there is refused once the lock is lost,
-// without anybody having to think of it.
+// The `--guard` flag: a lock's key and fencing token, written as `key@token`. `kvorum lock` passes it to its
+// command in KVORUM_GUARD, so that the command's kvorum writes are automatically rejected once the lock is
+// lost.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { Guard } from '../../client/index.js';
@@ -26,7 +26,7 @@ export function guardText({ key, token }: Guard): string {
 }
 
 export function parseGuard(text: string): Guard {
-  // A key may hold an @ too.
+  // The key itself may contain an @.
   const [, key = '', token] = /^(.+)@([1-9]\d*)$/s.exec(text) ?? [];
   if (token === undefined) {
     throw new InvalidArgumentError('It must be the key of a lock, @ and its token, such as jobs/1f@42.');
@@ -34,7 +34,7 @@ export function parseGuard(text: string): Guard {
   return { key: parseText(key), token: Number(token) };
 }
 
-/** As `parseKey`, for what must be text. */
+/** Like `parseKey`, for arguments that must be valid UTF-8. */
 export function parseText(text: string): string {
   const decoded = decodeText(parseKey(text));
   if (decoded !== undefined) return decoded;

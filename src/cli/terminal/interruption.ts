@@ -1,12 +1,12 @@
-// What signals do to a command that waits for something, or holds it: the first one ends that in order, and a
-// second one the process at once. While it runs a command for the user the signals are for that one.
+// Signal handling for long-running commands. The first signal aborts the command gracefully, and a second one
+// kills the process. While a user's child command runs, signals are forwarded to it instead.
 
 import { once } from 'node:events';
 import { constants } from 'node:os';
 
 const heard = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
 
-/** What shells show of a process that a signal has ended. */
+/** The exit code that shells report for a process killed by this signal. */
 export function exitCodeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
@@ -31,33 +31,36 @@ export class Interruption {
     for (const signal of heard) process.on(signal, this.#hear);
   }
 
-  /** Aborts with the first signal that is for this process. */
+  /** Aborts on the first signal that is not forwarded. */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
 
-  /** Once it has aborted. */
+  /** Valid once `signal` has aborted. */
   get exitCode(): number {
     return this.#exitCode;
   }
 
-  /** Who gets signals from now on; `undefined`: this process. */
+  /** Forwards later signals to `receiver`. `undefined` stops forwarding. */
   passTo(receiver: ((signal: NodeJS.Signals) => void) | undefined): void {
     this.#receiver = receiver;
   }
 
-  /** A SIGTERM that was passed on counts for this process now: whoever sent it wants no further command. */
+  /**
+   * Applies a forwarded SIGTERM to this process too, because its sender does not want another command to
+   * start.
+   */
   heedPassedTermination(): void {
     if (this.#hasPassedTermination) this.#hear('SIGTERM');
   }
 
-  /** Signals do again what they do to every process. */
+  /** Restores the default signal handling. */
   close(): void {
     for (const signal of heard) process.off(signal, this.#hear);
   }
 }
 
-/** Runs `action`; what ends because the user wanted it to is no error, and has its own exit code. */
+/** Runs `action`. If a signal interrupts it, its error is ignored and the exit code is that of the signal. */
 export async function interruptible(action: (interruption: Interruption) => Promise<void>): Promise<void> {
   const interruption = new Interruption();
   try {

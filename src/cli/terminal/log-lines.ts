@@ -1,4 +1,4 @@
-// A node's structured log line as people read it, for the commands that run nodes in front of someone.
+// Formats a node's JSON log lines as text, for commands that run nodes in the foreground.
 
 import { visible } from './escapes.js';
 
@@ -13,7 +13,7 @@ const levels = new Map([
 
 const hidden = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'event', 'node', 'nodeId', 'name']);
 
-/** What a structured line holds; `undefined` for any other line. */
+/** Parses a JSON log line. Returns `undefined` for any other line. */
 export function logRecord(line: string): Readonly<Record<string, unknown>> | undefined {
   if (!line.startsWith('{')) return undefined;
   try {
@@ -24,8 +24,8 @@ export function logRecord(line: string): Readonly<Record<string, unknown>> | und
 }
 
 /**
- * `{"level":40,"msg":"slow disk","ms":80}` as `warning: slow disk (ms 80)`, on one line whatever it holds;
- * any other line as it is.
+ * Formats `{"level":40,"msg":"slow disk","ms":80}` as the single line `warning: slow disk (ms 80)`. Other
+ * lines are returned unchanged.
  */
 export function readableLogLine(line: string): string {
   const record = logRecord(line);

@@ -1,5 +1,5 @@
-// The options that several commands share, read once and the same everywhere: flag over environment over
-// default.
+// Options and value parsers that several commands share. A flag overrides its environment variable, which
+// overrides the default.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { resolve } from 'node:path';
@@ -12,12 +12,12 @@ import { UsageError } from './exit-codes.js';
 /** Where a cluster of `kvorum dev` with default settings listens. */
 const defaultEndpoints = [0, 1, 2].map((offset) => `127.0.0.1:${defaultDevPort + offset}`);
 
-/** Milliseconds that a command waits for the cluster unless told otherwise. */
+/** The default of `--timeout`. */
 const defaultTimeoutMs = 5_000;
 
 export interface ClientFlags {
   readonly endpoints: string[];
-  /** Each the path of a file, or what stands in it. */
+  /** `ca`, `cert` and `key` are each a file path or PEM text. */
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -25,7 +25,7 @@ export interface ClientFlags {
   readonly json?: boolean;
 }
 
-/** Adds to a command that talks to a cluster how it finds and reaches it, `--timeout` and `--json`. */
+/** Adds the connection options, `--timeout` and `--json` to a command. */
 export function addClientFlags(command: Command): Command {
   return (
     command
@@ -42,7 +42,7 @@ export function addClientFlags(command: Command): Command {
       .addOption(
         fileOption('--cert <file>', 'client certificate that identifies you to the cluster', 'KVORUM_CERT'),
       )
-      // KVORUM_KEY is the key of a change, for what `watch --exec` runs.
+      // The variable is not KVORUM_KEY, which `watch --exec` sets to the changed key.
       .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
       .addOption(
         new Option(
@@ -58,19 +58,21 @@ export function addClientFlags(command: Command): Command {
   );
 }
 
-/** `variable`: of the environment, which it can come from too. */
+/** An option for a PEM file. `variable` is its environment variable. */
 export function fileOption(flags: string, words: string, variable?: string): Option {
   const option = new Option(flags, `${words} (PEM)`).argParser(parseFilled);
   return variable === undefined ? option : option.env(variable);
 }
 
-/** An empty flag is a mistake: without the flag the command would connect in another way. */
+/** Rejects an empty value. Treating it as absent would silently change how the command connects. */
 export function parseFilled(text: string): string {
   if (text === '') throw new InvalidArgumentError('It must not be empty.');
   return text;
 }
 
-/** For what a command runs: there kvorum reaches the same cluster in the same way. */
+/**
+ * Environment variables with which kvorum in a child command connects to the same cluster in the same way.
+ */
 export function connectionVariables({ endpoints, ca, cert, key }: ClientFlags): NodeJS.ProcessEnv {
   const fromRoot = (file: string | undefined): string | undefined =>
     file === undefined || file.includes('-----BEGIN') ? file : resolve(file);
@@ -79,12 +81,12 @@ export function connectionVariables({ endpoints, ca, cert, key }: ClientFlags): 
     KVORUM_CA: fromRoot(ca),
     KVORUM_CERT: fromRoot(cert),
     KVORUM_CERT_KEY: fromRoot(key),
-    // What it stands for is in the others.
+    // The name has already been resolved into the variables above.
     KVORUM_CLUSTER_NAME: undefined,
   };
 }
 
-/** `--timeout` with `words` for what it limits. The default is in milliseconds. */
+/** The `--timeout` option, with `words` as its help text. */
 export function timeoutOption(words: string, defaultMs: number): Option {
   return timeOption('--timeout <time>', words)
     .env('KVORUM_TIMEOUT')
@@ -92,7 +94,7 @@ export function timeoutOption(words: string, defaultMs: number): Option {
     .default(defaultMs, formatSeconds(defaultMs));
 }
 
-/** An option that takes a time: all say how it is written. */
+/** An option that takes a duration. Its help text includes the units. */
 export function timeOption(flags: string, words: string): Option {
   return new Option(
     flags,
@@ -100,26 +102,26 @@ export function timeOption(flags: string, words: string): Option {
   ).argParser(parseDuration);
 }
 
-/** Milliseconds as people and `--timeout` write them: `5s`, `250ms`. */
+/** Formats milliseconds in the syntax of `--timeout`, such as `5s` or `250ms`. */
 function formatSeconds(milliseconds: number): string {
   return milliseconds % 1_000 === 0 ? `${milliseconds / 1_000}s` : `${milliseconds}ms`;
 }
 
 export interface WithClientOptions {
-  /** Waits until there is one. What needs none, such as a status, works without. */
+  /** Wait for a leader when connecting. Commands such as `status` work without one. */
   readonly needsLeader?: boolean;
-  /** Ends that wait. */
+  /** Aborts the wait for a leader. */
   readonly signal?: AbortSignal;
 }
 
-/** Runs `action` with a client and closes it whatever happens. */
+/** Runs `action` with a client, and always closes the client afterwards. */
 export async function withClient<T>(
   flags: ClientFlags,
   action: (client: KvorumClient) => Promise<T>,
   { needsLeader = false, signal }: WithClientOptions = {},
 ): Promise<T> {
   const { endpoints, ca, cert, key, timeout } = flags;
-  // A function, so that what runs for long reads files again that were renewed.
+  // A function, so that long-running commands pick up renewed certificate files.
   const tls =
     (ca ?? cert ?? key) === undefined
       ? undefined
@@ -141,8 +143,8 @@ const unitsMs = new Map([
 ]);
 
 /**
- * `250ms`, `2.5s`, `1m` as whole milliseconds from 1 to 2^31-1. A bare number is refused: half of those who
- * write one mean seconds.
+ * Parses `250ms`, `2.5s` or `1m` as whole milliseconds from 1 to 2^31-1. A bare number is rejected, because
+ * users often mean seconds.
  */
 export function parseDuration(text: string): number {
   const milliseconds = millisecondsOf(text);
@@ -160,7 +162,7 @@ export function parseTtl(text: string): number {
   );
 }
 
-/** NaN for what is not a time. */
+/** Returns NaN if the text is not a duration. */
 function millisecondsOf(text: string): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text) ?? [];
   if (number !== undefined && unit === undefined) {
@@ -232,7 +234,7 @@ export function parseConsistency(text: string): ConsistencyLevel {
   throw new InvalidArgumentError('It must be linearizable, serializable, leaderLease, or a time such as 2s.');
 }
 
-/** Most bytes a command takes from stdin; what the cluster takes is less, and it says so. */
+/** Limit on the input read from stdin. The cluster enforces its own, lower limit. */
 const stdinBytesMax = 16 * 1_048_576;
 
 /** All of stdin. Throws `UsageError` beyond 16 MiB. */

@@ -1,6 +1,6 @@
-// What commands print: data on stdout, words on stderr. All lines go through `harmless`: nothing that came
-// from outside reaches a terminal as a control sequence; raw bytes go only to pipes and files. A reader that
-// goes away (`kvorum range | head`) ends the command quietly, unless it makes a copy of the data.
+// The CLI's output: data goes to stdout and messages to stderr. Every line passes through `harmless`, so
+// untrusted text cannot send control sequences to a terminal; raw bytes go only to pipes and files. A closed
+// pipe (`kvorum range | head`) ends a command quietly, except for backups and exports.
 
 import { Buffer } from 'node:buffer';
 import { writeSync } from 'node:fs';
@@ -17,7 +17,7 @@ export interface PrintableEntry {
   readonly leaseId: number;
 }
 
-/** The entry as a JSON object: bytes that are not UTF-8 stand as base64 in `keyBase64`, `valueBase64`. */
+/** The entry as a JSON object. Bytes that are not UTF-8 are base64 in `keyBase64` or `valueBase64`. */
 export function entryToJson(entry: PrintableEntry, keysOnly = false): Record<string, unknown> {
   const { createRevision, modRevision, version, leaseId } = entry;
   return {
@@ -30,13 +30,13 @@ export function entryToJson(entry: PrintableEntry, keysOnly = false): Record<str
   };
 }
 
-/** The document of a key that does not exist: of the same shape, with no value and version 0. */
+/** The JSON object for a missing key: the same shape, with a null value and version 0. */
 export function absentToJson(key: Uint8Array): Record<string, unknown> {
   const none = { value: null, createRevision: 0, modRevision: 0, version: 0, leaseId: 0 };
   return { ...bytesToJson('key', key), ...none };
 }
 
-/** As text, or as base64 in `<name>Base64` where it is none. */
+/** A field `name` with the text, or `<name>Base64` if the bytes are not UTF-8. */
 export function bytesToJson(name: string, bytes: Uint8Array): Record<string, string> {
   const text = decodeText(bytes);
   return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes).toString('base64') } : { [name]: text };
@@ -45,15 +45,14 @@ export function bytesToJson(name: string, bytes: Uint8Array): Record<string, str
 let isWholeOutputNeeded = false;
 
 /**
- * For a command that makes a copy of the data, of which a part must not pass for the whole. From now on a
- * write to stdout that fails rejects with `DISK`, so that the command clears up and fails; and words that
- * nobody reads end nothing.
+ * For backups and exports, where truncated output must not look like success. After this call, a failed write
+ * to stdout rejects with `DISK`, so that the command cleans up and fails, and a closed stderr is ignored.
  */
 export function needWholeOutput(): void {
   isWholeOutputNeeded = true;
 }
 
-/** Resolves when stdout takes more, so that a long stream never gathers in memory. */
+/** Resolves when stdout can accept more data, so that a long stream does not accumulate in memory. */
 export async function writeData(data: string | Uint8Array): Promise<void> {
   if (isWholeOutputNeeded) {
     const error = await new Promise<Error | null | undefined>((done) => process.stdout.write(data, done));
@@ -85,11 +84,11 @@ export async function writeJson(value: unknown): Promise<void> {
   await writeData(`${jsonOf(value)}\n`);
 }
 
-/** What waits for a reader of stderr; beyond, words are left out. */
+/** Limit on buffered stderr output. Further messages are dropped. */
 const waitingBytesMax = 1_048_576;
 let unsaid = 0;
 
-/** Words for people, on stderr. Never waits for who reads them, and takes no memory without end. */
+/** Prints a message on stderr. Never blocks, and uses bounded memory. */
 export function say(text: string): void {
   const { stderr } = process;
   if (stderr.writableLength > waitingBytesMax) {
@@ -101,13 +100,10 @@ export function say(text: string): void {
   stderr.write(`${harmless(text)}\n`);
 }
 
-/** How long the end of a process waits for who reads what it has said. */
+/** How long an exiting process waits for its output to be read. */
 const lastWordsMs = 1_000;
 
-/**
- * As `say`, for a process that goes no further: waits for who reads, but not for long, and holds up
- * everything else meanwhile.
- */
+/** Like `say`, but synchronous, for a process that is about to exit. Blocks for at most `lastWordsMs`. */
 export function sayAtOnce(text: string): void {
   const endMs = performance.now() + lastWordsMs;
   const pause = new Int32Array(new SharedArrayBuffer(4));
@@ -121,7 +117,7 @@ export function sayAtOnce(text: string): void {
   }
 }
 
-/** Ends the process once what it said was read, or nobody reads it. */
+/** Exits once stdout and stderr are flushed, or after `lastWordsMs`. */
 export async function endProcess(code: number): Promise<never> {
   const said = (stream: NodeJS.WriteStream): Promise<void> =>
     stream.writableLength === 0 ? Promise.resolve() : new Promise((done) => stream.write('', () => done()));
@@ -159,7 +155,7 @@ export function paint(color: Color, text: string): string {
   return useColor() ? `\u001b[${colorNumbers[color]}m${text}\u001b[0m` : text;
 }
 
-/** Rows as lines of aligned columns, two spaces between. `rightAligned`: column numbers of figures. */
+/** Aligns rows into columns separated by two spaces. `rightAligned` lists the indexes of numeric columns. */
 export function alignColumns(
   rows: readonly (readonly string[])[],
   rightAligned: readonly number[] = [],
@@ -179,17 +175,16 @@ export function alignColumns(
   );
 }
 
-/** Columns of the terminal that stdout is; without end when it is none. */
+/** The width of the terminal, or infinity if stdout is not a terminal. */
 export function outputWidth(): number {
   const { isTTY, columns } = process.stdout;
-  // Some terminals do not know their size and say 0.
+  // Some terminals report a width of 0.
   return isTTY ? columns || 80 : Number.POSITIVE_INFINITY;
 }
 
 /**
- * As `alignColumns`, in at most `width` characters: columns without room stand in a further table below. It
- * begins with the first column again and has only the rows that say something there. Cells may hold foreign
- * text.
+ * Like `alignColumns`, within `width` characters. Columns that do not fit move to another table below, which
+ * repeats the first column and omits empty rows. Cells may contain untrusted text.
  */
 export function fitColumns(
   rows: readonly (readonly string[])[],
@@ -218,7 +213,7 @@ export function fitColumns(
   });
 }
 
-/** Bytes as people read them: `0 B`, `12.3 MB`. */
+/** Formats a byte count, such as `0 B` or `12.3 MB`. */
 export function formatBytes(bytes: number): string {
   if (bytes < 1_000) return `${bytes} B`;
   for (const [unit, size] of [['kB', 1e3] as const, ['MB', 1e6] as const]) {

@@ -1,4 +1,4 @@
-// Where this program is, and how paths are shown to who sits before it.
+// The path of the `kvorum` executable, and the display form of paths.
 
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 /** The program that child processes run. */
 export const commandPath = fileURLToPath(new URL('../../../bin/kvorum.js', import.meta.url));
 
-/** From the current folder where the path lies below it. */
+/** The path relative to the working directory if it is inside it, otherwise unchanged. */
 export function shortPath(path: string): string {
   const below = relative('', path);
   return below === '' || below.startsWith('..') ? path : below;

@@ -1,5 +1,5 @@
-// A line on stderr that says how far long work is: redrawn in place on a terminal, elsewhere a line a minute,
-// so that the log of a night stays readable.
+// A progress indicator on stderr. On a terminal it is redrawn in place. Elsewhere it prints one line per
+// minute, to keep long logs readable.
 
 import { visible } from './escapes.js';
 import { say } from './output.js';
@@ -14,7 +14,7 @@ export class Progress {
   private readonly timer: NodeJS.Timeout;
   private drawn = false;
 
-  /** Shows the name, and behind it what `detail` says from moment to moment, until `end`. */
+  /** Shows `name` followed by the current result of `detail`, until `end` is called. */
   constructor(name: string, detail: () => string) {
     this.name = name;
     this.detail = detail;
@@ -23,7 +23,7 @@ export class Progress {
     this.timer.unref();
   }
 
-  /** Prints a line of its own above the progress. */
+  /** Prints a line above the progress indicator. */
   interrupt(line: string): void {
     this.clear();
     say(line);

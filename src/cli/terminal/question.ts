@@ -1,11 +1,12 @@
-// A question to whoever sits at the terminal.
+// Prompts the user for a line of input on the terminal.
 
 import { createInterface } from 'node:readline/promises';
 
-/** What is typed at the terminal; nothing at Ctrl-D. Ctrl-C ends the process as it does everywhere. */
+/** Returns the typed line, or an empty string on Ctrl-D. Ctrl-C ends the process as usual. */
 export async function ask(question: string): Promise<string> {
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  // While a line is edited Ctrl-C is a character, and the end of the terminal is no answer to the question.
+  // Readline intercepts Ctrl-C, and does not settle `question` when its input closes, so both are handled
+  // here.
   const closed = new Promise<string>((resolve) => terminal.once('close', () => resolve('')));
   terminal.once('SIGINT', () => process.kill(process.pid, 'SIGINT'));
   try {

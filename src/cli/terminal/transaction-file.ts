@@ -1,5 +1,5 @@
-// Files with a transaction: YAML, and so JSON too. What is wrong is told with its line and column: what does
-// not parse, and what parses and is no transaction. Nothing is sent before all of it is right.
+// Parses a transaction file in YAML, which includes JSON. Syntax errors and invalid transactions are reported
+// with their line and column, before anything is sent.
 
 import { isNode, LineCounter, parseDocument, type Document, type ErrorCode } from 'yaml';
 import { decodeFileText } from '../../base/text.js';
@@ -21,7 +21,7 @@ const misreadTextCodes: readonly ErrorCode[] = [
   'UNEXPECTED_TOKEN',
 ];
 
-/** `name`: of the file, for messages. Bytes that are no text are written as `!!binary` with base64. */
+/** `name` is the file name for error messages. Binary data is written as `!!binary` with base64. */
 export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
   const lines = new LineCounter();
   const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false };
@@ -74,7 +74,7 @@ function errorOf(given: unknown): KvorumError | undefined {
   }
 }
 
-/** The smallest part of a transaction that is wrong by itself. */
+/** The path of the smallest part of a transaction that is invalid on its own. */
 function placeOf(given: unknown, path: Path): Path {
   if (typeof given !== 'object' || given === null) return path;
   const stranger = Object.keys(given).find((name) => !branches.includes(name));

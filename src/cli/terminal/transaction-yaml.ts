@@ -33,7 +33,7 @@ const keyFields = new Set([
   'end',
 ]);
 const relations = new Set(['=', '!=', '<', '>']);
-/** `issue #42` and `color #ff0000`: nobody starts a comment that way. */
+/** Matches the likely text in `issue #42` and `color #ff0000`. Comments rarely start that way. */
 const textAfterHash = /^(?:\d|[0-9a-f]{6}\b)/i;
 const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
