@@ -18,7 +18,7 @@ if (process.pid === 1) {
 const main = new URL('../dist/cli/main.js', import.meta.url);
 
 if (existsSync(main)) {
-  const { run } = await import(main.href).catch(endWithWords);
+  const { run } = await import(main.href).catch(exitWithMessage);
   await run(process.argv.slice(2));
 } else {
   process.stderr.write(
@@ -28,7 +28,7 @@ if (existsSync(main)) {
 }
 
 /** Reports a failure to load modules under a very low limit on open files. */
-function endWithWords(error) {
+function exitWithMessage(error) {
   if (error.code !== 'EMFILE' && error.code !== 'ENFILE') throw error;
   process.stderr.write(`kvorum: too few open files to load the program (${error.code}): raise ulimit -n\n`);
   process.exit(2);
