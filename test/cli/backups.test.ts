@@ -1,4 +1,4 @@
-// Which of several backups is the one to restore, and how it is said; what a full disk leaves of one.
+// Tests how backups are ranked and described, and what a failed save leaves behind.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
@@ -19,8 +19,8 @@ const of = (file: string, facts: Partial<BackupHeader>): ReadBackup => ({
   totals: undefined,
 });
 
-describe('of several backups', () => {
-  test('the one with the newest last entry is the best: by its term, then by its index', () => {
+describe('ranking backups', () => {
+  test('orders by the term of the last entry, then by its index', () => {
     const backups = [
       of('long', { term: 3, index: 900, revision: 800 }),
       of('newest', { term: 4, index: 120 }),
@@ -40,7 +40,7 @@ describe('of several backups', () => {
     ).toEqual(order);
   });
 
-  test('it says why, and what may be missing or too much', () => {
+  test('explains the ranking, and which writes may be missing or unacknowledged', () => {
     const n1 = of('n1', { source: 'folder', term: 4, index: 125, commitIndex: 120 });
     const lines = rankingLines(ranked([of('n2', { term: 4, index: 120 }), n1])).join(' ');
     expect(lines).toContain('n1 is the most up to date: up to entry 125 of term 4');
@@ -48,7 +48,7 @@ describe('of several backups', () => {
     expect(factsOf(n1, header.savedMs + 7_300_000).join('\n')).toMatch(/2 h ago[^]*of the last 5 entries/);
   });
 
-  test('those of different clusters are not compared, and stand apart', () => {
+  test('lists different clusters separately', () => {
     const other = of('other', { clusterId: 'c'.repeat(32), clusterName: null, term: 99 });
     const lines = rankingLines(ranked([of('old', { term: 3 }), other, of('new', { term: 4 })])).join('\n');
     expect(lines).toMatch(/^cluster shop.*\n.*\nnew .*\nold [^]*new is the most up to date[^]*\n\ncluster c/);
@@ -56,8 +56,8 @@ describe('of several backups', () => {
   });
 });
 
-// Some file systems say it only when they are to sync.
-test.each(['writeFile', 'sync'] as const)('a disk that is full at %s keeps the last backup', async (call) => {
+// Some file systems report a full disk only at sync.
+test.each(['writeFile', 'sync'] as const)('a full disk at %s keeps the previous backup', async (call) => {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-full-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'daily.backup');
@@ -77,7 +77,7 @@ test.each(['writeFile', 'sync'] as const)('a disk that is full at %s keeps the l
   expect(source.destroyed).toBe(true);
 });
 
-test('Ctrl-C ends a backup whose source does not hear of it, and leaves nothing', async () => {
+test('Ctrl-C stops a backup whose source ignores the signal, and leaves no file', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-ended-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const source = Object.assign(Readable.from([backupOf([])]), { header });

@@ -1,4 +1,4 @@
-// What `kvorum bench` asks for, how it counts, and what it makes of an earlier run.
+// Tests the key distributions, latency accounting and run comparison of `kvorum bench`.
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,18 +27,18 @@ function counts(distribution: (typeof keyDistributions)[number], keys: number, r
 }
 
 describe('keys', () => {
-  test('sequential: each as often as any other', () => {
+  test('sequential chooses every key equally often', () => {
     expect(counts('sequential', 100, 1_000)).toEqual(Array(100).fill(10));
   });
 
-  test('uniform: all, and none much more often than others', () => {
+  test('uniform chooses all keys about equally often', () => {
     const found = counts('uniform', 100, 100_000);
     expect(found).toHaveLength(100);
     expect(found[0]).toBeLessThan(1_200);
     expect(found[99]).toBeGreaterThan(800);
   });
 
-  test('zipfian: the k-th hottest 1 / k^0.99 times as often as the hottest', () => {
+  test('zipfian chooses the k-th hottest key 1 / k^0.99 times as often as the hottest', () => {
     const keys = 1_000;
     const requests = 200_000;
     const found = counts('zipfian', keys, requests);
@@ -50,7 +50,7 @@ describe('keys', () => {
     }
   });
 
-  test('every distribution works for one key, and for as many as there may be', () => {
+  test('every distribution works for one key and for the maximum number', () => {
     for (const distribution of keyDistributions) {
       expect(counts(distribution, 1, 10)).toEqual([10]);
       expect(counts(distribution, 99_999_999, 100).length).toBeGreaterThan(1);
@@ -60,7 +60,7 @@ describe('keys', () => {
 
 const workload: Workload = { operation: 'get', clients: 1, valueBytes: 1, distribution: 'sequential' };
 
-/** Answers at once, but holds everything up for `stallMs` at the first request. */
+/** A client that responds immediately, except for a stall of `stallMs` at the first request. */
 function stallingClient(stallMs: number): KvorumClient {
   const pause = new Int32Array(new SharedArrayBuffer(4));
   let isFirst = true;
@@ -78,14 +78,14 @@ function load(rate: number | undefined, limits: object): Promise<LoadResult> {
 }
 
 describe('a load', () => {
-  test('of a closed loop sees one slow answer once', async () => {
+  test('in a closed loop records one slow response once', async () => {
     const result = await load(undefined, { operationsMax: 200 });
     expect(result).toMatchObject({ operations: 200, unsent: 0, failed: 0 });
     expect(result.maxMs).toBeGreaterThan(190);
     expect(result.p50Ms).toBeLessThan(result.maxMs / 2);
   });
 
-  test('of an open loop counts from when a request was due', async () => {
+  test('in an open loop measures latency from the scheduled time', async () => {
     const result = await load(1_000, { operationsMax: 200 });
     expect(result).toMatchObject({ operations: 200, unsent: 0, failed: 0, rate: 1_000 });
     // One was due each millisecond while the first one took 200.
@@ -93,7 +93,7 @@ describe('a load', () => {
     expect(result.p90Ms).toBeGreaterThan(170);
   });
 
-  test('does not send before its time', async () => {
+  test('does not send a request before it is due', async () => {
     const result = await load(100, { operationsMax: 50 });
     expect(result.seconds).toBeGreaterThan(0.48);
   });
@@ -126,7 +126,7 @@ function report(results: readonly Partial<BenchResult>[], cores = 2): BenchRepor
 }
 
 describe('a comparison', () => {
-  test('takes the same workloads of both, and says what else differs', () => {
+  test('matches the workloads of both runs, and lists differences in the setup', () => {
     const before = report([{}, { rate: 500 }, { clients: 64 }]);
     const better = { operationsPerSecond: 2_000, p99Ms: 1, processorMicroseconds: 5 };
     const now = report([better, { clients: 8 }], 4);
@@ -136,7 +136,7 @@ describe('a comparison', () => {
     expect(reportLines({ ...now, comparison }).at(-1)).toMatch(/^get +1 +1 +2\.00 +0\.50 +0\.50$/);
   });
 
-  test('refuses a file that is no report, and says what is wrong with it', () => {
+  test('rejects a file that is not a report, with the reason', () => {
     const path = join(temporaryFolder(), 'earlier.json');
     expect(() => readReport(path)).toThrow(/earlier\.json cannot be read \(ENOENT/);
     for (const [text, reason] of [

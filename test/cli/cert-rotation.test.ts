@@ -1,6 +1,5 @@
-// `kvorum cert` loses its power at every single write: what is there afterwards works, and the same command
-// finishes what it began. While the authority is replaced, everybody who does what the steps ask for trusts
-// everybody.
+// Simulates a power loss at every write of `kvorum cert`: the remaining files must work, and the same command
+// must finish the job. During a CA rotation, all parties that follow the steps must keep trusting each other.
 
 import type * as Fs from 'node:fs';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -17,7 +16,7 @@ import { nextStep, takeStep } from '../../src/cli/certificates/rotation.js';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodeOf, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 
-/** Of the machine: how many changes of the disk it still makes, and which it was asked for. */
+/** The simulated power supply: how many more disk writes succeed, and which were attempted. */
 const power = vi.hoisted(() => ({ callsLeft: Infinity, calls: [] as string[], hasLinks: true }));
 
 vi.mock('node:fs', async (importActual) => {
@@ -31,7 +30,7 @@ vi.mock('node:fs', async (importActual) => {
       power.callsLeft -= 1;
       if (power.callsLeft >= 0) return call(...values);
       const [file, text] = values;
-      // Some of the text has arrived.
+      // A torn write: part of the text reaches the disk.
       if (name === 'writeFileSync' && power.callsLeft === -1) call(file, String(text).slice(0, 100));
       throw new Error('no power');
     };
@@ -40,7 +39,7 @@ vi.mock('node:fs', async (importActual) => {
   return { ...fs, ...Object.fromEntries(mortal) };
 });
 
-/** What is typed at questions. */
+/** The user's response to prompts. */
 const typed = vi.hoisted(() => ({ answer: '' }));
 
 vi.mock('../../src/cli/terminal/question.js', () => ({ ask: () => Promise.resolve(typed.answer) }));
@@ -59,8 +58,8 @@ afterEach(() => {
 });
 
 /**
- * Does `work` again and again from the same beginning, each time with power for one call more, until it comes
- * to its end. Returns how many calls that took.
+ * Repeats `work` from the same initial state, allowing one more call before the power loss each time, until
+ * it completes. Returns the number of calls.
  */
 function cutAtEachCall(work: () => unknown, afterCut: () => void): number {
   cpSync(root, `${root}-before`, { recursive: true });
@@ -93,22 +92,20 @@ const textOf = (name: string): { source: string; text: string } => ({
   text: readFileSync(join(folder, name), 'utf8'),
 });
 
-/** What nodes and users show others, all of the folder. */
+/** The certificates that the directory's nodes and users present. */
 function shownBy(): Shown[] {
   const names = readdirSync(folder).filter((name) => /^(node|user)-.*\.crt$/.test(name));
   return names.map((name) => ({ certificate: textOf(name), key: textOf(name.replace(/crt$/, 'key')) }));
 }
 
-/**
- * Throws unless everybody who trusts one of the `trusted` texts believes everybody who shows one of `shown`.
- */
+/** Throws unless each CA bundle in `trusted` accepts every certificate in `shown`. */
 function expectTrust(trusted: readonly { source: string; text: string }[], shown: readonly Shown[]): void {
   expect(shown.length).toBeGreaterThan(0);
   for (const ca of trusted) for (const own of shown) new Credentials({ ca, ...own }, nowMs);
 }
 
 describe('after a crash at any write', () => {
-  test('an authority is there, or made by the same command', () => {
+  test('the CA exists, or the same command creates it', () => {
     const calls = cutAtEachCall(
       () => initAuthority(folder, 'shop', 10, nowMs),
       () => {
@@ -120,7 +117,7 @@ describe('after a crash at any write', () => {
     expect(calls).toBeGreaterThan(10);
   });
 
-  test('certificates work that are there, and the others are made by the same command', () => {
+  test('existing certificates work, and the same command creates the rest', () => {
     initAuthority(folder, 'shop', 10, nowMs);
     const names = ['n1', 'n2'];
     cutAtEachCall(
@@ -147,7 +144,7 @@ describe('after a crash at any write', () => {
     });
   });
 
-  test('a request is asked or signed by the same command', () => {
+  test('the same command creates or signs the request', () => {
     initAuthority(folder, 'shop', 10, nowMs);
     const far = join(root, 'far');
     const request = join(far, 'user-ann.request');
@@ -164,17 +161,17 @@ describe('after a crash at any write', () => {
   });
 });
 
-describe('while the authority is replaced', () => {
+describe('during a CA rotation', () => {
   beforeEach(() => {
     initAuthority(folder, 'shop', 3_650, nowMs);
     make('node', 'n1');
     make('user', 'ann');
   });
 
-  test('everybody trusts everybody, wherever a step is cut off', () => {
+  test('all parties trust each other, wherever a step is interrupted', () => {
     const first = textOf('ca.crt').text;
     for (const step of [1, 2, 3] as const) {
-      // All have done what the step before asked for; this one reaches them one after the other.
+      // All parties have completed the previous step, and receive this one at different times.
       const [before, shown] = [textOf('ca.crt'), shownBy()];
       const expectAllTrust = (): void => expectTrust([before, textOf('ca.crt')], [...shown, ...shownBy()]);
       expect(nextStep(folder, nowMs)).toBe(step);
@@ -198,14 +195,14 @@ describe('while the authority is replaced', () => {
     expect(() => expectTrust([{ source: 'old', text: first }], shownBy())).toThrow('was not issued by');
   });
 
-  test('what is renewed before all know the new one is trusted by those who do not', () => {
+  test('a certificate renewed after step 1 is trusted by parties that only know the old CA', () => {
     const before = textOf('ca.crt');
     takeStep(folder, 1, nowMs);
     renewCertificates(folder, { names: [], isAll: true }, nowMs);
     expectTrust([before, textOf('ca.crt')], shownBy());
   });
 
-  test('other authorities stay trusted, and what is denied does not hold it up', async () => {
+  test('other CAs stay trusted, and denied certificates do not block the rotation', async () => {
     const other = join(root, 'other');
     initAuthority(other, 'company', 10, nowMs);
     const company = readFileSync(join(other, 'ca.crt'), 'utf8');
@@ -220,7 +217,7 @@ describe('while the authority is replaced', () => {
     expect(nextStep(folder, nowMs)).toBe(1);
   });
 
-  test('the old one is never taken for the new one, whose key is missing', () => {
+  test('the old CA is never mistaken for the new one when the new key is missing', () => {
     const laterMs = nowMs + 60_000;
     const [oldKey, nextKey] = [textOf('ca.key').text, join(folder, 'ca-next.key')];
     takeStep(folder, 1, laterMs);
@@ -231,12 +228,12 @@ describe('while the authority is replaced', () => {
     createFile(nextKey, newKey, 'secret');
     takeStep(folder, nextStep(folder, laterMs), laterMs);
     expect(nextStep(folder, laterMs)).toBe(3);
-    // The copy from the safe place is that of the old one.
+    // The restored backup is the old CA's key.
     replaceFile(join(folder, 'ca.key'), oldKey, 'secret');
     expect(() => nextStep(folder, laterMs)).toThrow(`restore it as ${nextKey}`);
   });
 
-  test('the old one may end before the new one signs', () => {
+  test('the old CA may expire before the new one signs', () => {
     takeStep(folder, 1, nowMs);
     const laterMs = nowMs + 3_651 * 86_400_000;
     expect(nextStep(folder, laterMs)).toBe(2);
@@ -261,7 +258,7 @@ describe('kvorum cert rotate', () => {
     return said;
   }
 
-  test('says what must come between its steps, and asks whether it has', async () => {
+  test('prints what to do between its steps, and asks for confirmation', async () => {
     initAuthority(folder, 'shop', 3_650, nowMs);
     make('node', 'n1');
     Object.assign(process.stdin, { isTTY: false });
@@ -284,7 +281,7 @@ describe('kvorum cert rotate', () => {
 });
 
 describe('a file', () => {
-  test('has its name only once its bytes are on the disk', () => {
+  test('gets its final name only after its content is synced', () => {
     power.calls.length = 0;
     mkdirSync(folder);
     replaceFile(join(folder, 'a'), 'x', 'open');
@@ -293,7 +290,7 @@ describe('a file', () => {
     expect(power.calls).toEqual(['mkdirSync', ...fileCalls, ...folderCalls]);
   });
 
-  test('that is there is never made anew, with or without links', () => {
+  test('is never overwritten on creation, with or without hard links', () => {
     mkdirSync(folder);
     for (const hasLinks of [true, false]) {
       power.hasLinks = hasLinks;

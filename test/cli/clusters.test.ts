@@ -1,5 +1,5 @@
-// Clusters by name: what counts more, flags, environment or the file, and what is wrong with a file, which is
-// told with its path and field.
+// Tests named clusters: the precedence of flags, environment and clusters.json, and the errors for an invalid
+// file.
 
 import type { Command } from 'commander';
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -48,8 +48,8 @@ async function flagsOf(...argv: string[]): Promise<Partial<ClientFlags>> {
 const shop = { endpoints: ['db1:7401', 'wss://db2:7401'], ca: 'shop/ca.crt', cert: '/me.crt', key: 'me.key' };
 const local = ['127.0.0.1:7401', '127.0.0.1:7402', '127.0.0.1:7403'];
 
-describe('a cluster that is named', () => {
-  test('is reached as the file says, with paths from where it stands', async () => {
+describe('a named cluster', () => {
+  test("uses the file's settings, with paths relative to the file", async () => {
     save({ shop, other: 5 });
     const found = { ...shop, ca: join(folder, 'shop/ca.crt'), key: join(folder, 'me.key') };
     expect(await flagsOf('--cluster-name', 'shop')).toEqual(found);
@@ -57,7 +57,7 @@ describe('a cluster that is named', () => {
     expect(await flagsOf()).toEqual(found);
   });
 
-  test('gives way to flags, and to the environment where that names it', async () => {
+  test('is overridden by flags, and by variables if its name comes from the environment', async () => {
     save({ shop });
     process.env['KVORUM_CLUSTER_NAME'] = 'shop';
     process.env['KVORUM_ENDPOINTS'] = 'db3:1';
@@ -66,19 +66,19 @@ describe('a cluster that is named', () => {
     expect(await flagsOf('--endpoints', 'db4:1')).toMatchObject({ endpoints: ['db4:1'], key: '/other.key' });
   });
 
-  test('by a flag is that one, whatever cluster the environment is about', async () => {
+  test('overrides the environment if its name comes from a flag', async () => {
     save({ shop, plain: { endpoints: ['db5:1'] } });
     Object.assign(process.env, { KVORUM_ENDPOINTS: 'db3:1', KVORUM_CA: '/a', KVORUM_CLUSTER_NAME: 'shop' });
     expect(await flagsOf('--cluster-name', 'plain')).toEqual({ endpoints: ['db5:1'] });
     expect(await flagsOf('--cluster-name', 'plain', '--ca', 'b')).toEqual({ endpoints: ['db5:1'], ca: 'b' });
   });
 
-  test('is no matter for commands that name none', async () => {
+  test('does not affect commands without a cluster name', async () => {
     save('nonsense');
     expect(await flagsOf()).toEqual({ endpoints: local });
   });
 
-  test('is that of the user that the file says', async () => {
+  test('must have the certificate of the user that the file names', async () => {
     const { cert } = issued(authorityOf(), 'user/orders');
     writeFileSync(join(folder, 'own.crt'), cert);
     save({ shop: { endpoints: ['a:1'], cert: 'own.crt', user: 'orders' } });
@@ -90,7 +90,7 @@ describe('a cluster that is named', () => {
   });
 });
 
-describe('a file that is wrong', () => {
+describe('an invalid clusters.json', () => {
   const key = '-----BEGIN PRIVATE KEY-----\nMIGH';
 
   test.each<[string, RegExp, unknown]>([
@@ -115,7 +115,7 @@ describe('a file that is wrong', () => {
       /: shop.cert cannot be read: ENOENT/,
       { shop: { ...shop, user: 'orders' } },
     ],
-  ])('is refused: %s', async (_what, words, content) => {
+  ])('is rejected: %s', async (_what, words, content) => {
     save(content);
     const failed = flagsOf('--cluster-name', 'shop');
     await expect(failed).rejects.toThrow(UsageError);
@@ -123,19 +123,19 @@ describe('a file that is wrong', () => {
     await expect(failed).rejects.not.toThrow(/MIGH/);
   });
 
-  test('or not there, with what to write', async () => {
+  test('is reported with an example if it is missing', async () => {
     await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(
       /clusters.json does not exist: .*endpoints/,
     );
   });
 
-  test.skipIf(process.getuid?.() !== 0)('or that of another account', async () => {
+  test.skipIf(process.getuid?.() !== 0)('is rejected if another account owns it', async () => {
     save({ shop });
     chownSync(file, 1_234, 0);
     await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(/belongs to another account/);
   });
 
-  test.skipIf(process.getuid === undefined)('or for others to write', async () => {
+  test.skipIf(process.getuid === undefined)('is rejected if other users can write to it', async () => {
     for (const mode of [0o664, 0o646]) {
       save({ shop }, mode);
       await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(
@@ -145,7 +145,7 @@ describe('a file that is wrong', () => {
   });
 });
 
-test('what a command runs reaches the same cluster in the same way', async () => {
+test('a child command connects to the same cluster in the same way', async () => {
   save({ shop });
   process.env['KVORUM_CLUSTER_NAME'] = 'shop';
   const flags = (await flagsOf('--ca', 'ca.crt')) as ClientFlags;

@@ -20,7 +20,7 @@ async function parse(...argv: string[]): Promise<{ args: string[]; options: Opti
 
 describe('an argument that starts with a hyphen', () => {
   test.each([['put k -Version2'], ['put k -V'], ['get -V'], ['lock job node --version']])(
-    'is no request for the version: %s',
+    'is not taken for --version: %s',
     async (line) => {
       await expect(parse(...line.split(' '))).rejects.toMatchObject({ code: 'commander.unknownOption' });
     },
@@ -81,7 +81,7 @@ describe('a bare number', () => {
     expect((await parse('bench', '--timeout', '1500')).options['timeout']).toBe(1_500);
   });
 
-  test('is refused as a TTL', async () => {
+  test('is rejected as a TTL', async () => {
     await expect(parse('put', 'k', 'v', '--ttl', '30')).rejects.toThrow('It needs its unit');
   });
 });
@@ -102,12 +102,12 @@ describe('a boolean variable', () => {
     expect((await parse('start')).options['insecure']).toBe(expected);
   });
 
-  test('is refused if it is neither true nor false', async () => {
+  test('is rejected if it is neither true nor false', async () => {
     vi.stubEnv('KVORUM_INSECURE', 'never');
     await expect(parse('start')).rejects.toThrow(/^KVORUM_INSECURE must be one of true, .*, not "never"$/);
   });
 
-  test('gives way to the flag', async () => {
+  test('is overridden by the flag', async () => {
     vi.stubEnv('KVORUM_INSECURE', 'false');
     expect((await parse('start', '--insecure')).options['insecure']).toBe(true);
   });

@@ -1,5 +1,4 @@
-// Lines of an export: whatever is in a key or a value comes back, and what is wrong with a line that somebody
-// has edited is told with its column.
+// Tests export lines: every key and value round-trips, and errors in an edited line give the column.
 
 import { PassThrough } from 'node:stream';
 import fc from 'fast-check';
@@ -17,7 +16,7 @@ const bytesOf = fc.oneof(
   fc.string({ minLength: 1, maxLength: 40, unit: 'binary' }).map((text) => new TextEncoder().encode(text)),
 );
 
-test('every key and value comes back byte by byte, on one line', () => {
+test('every key and value round-trips exactly, on one line', () => {
   const property = fc.property(bytesOf, bytesOf, fc.integer({ min: 1 }), (key, value, modRevision) => {
     const line = jsonOf({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
     expect(line).not.toMatch(/[\n\r]/);
@@ -61,7 +60,7 @@ test.each([
   expect(fault).toMatchObject({ column, message: expect.stringContaining(words) as string });
 });
 
-test('lines are the same however the text is cut, and what is no text is named', async () => {
+test('lines do not depend on chunk boundaries, and invalid UTF-8 is reported', async () => {
   const text = Buffer.from('\ufeffa\r\nä\n\n€uro');
   const lines = async (cut: number, given = text): Promise<string[]> => {
     const chunks = Array.from({ length: Math.ceil(given.length / cut) }, (_, at) =>
@@ -75,7 +74,7 @@ test('lines are the same however the text is cut, and what is no text is named',
   await expect(lines(3, Buffer.from('a\nb\xff\n', 'latin1'))).rejects.toThrow(/file, line 2.*UTF-8/);
 });
 
-test('a value that is too large is named with its place, however large', async () => {
+test('an oversized value is reported with its position, whatever its size', async () => {
   const read = async (valueBytes: number, character = 'v'): Promise<void> => {
     const text = Buffer.from(`${jsonOf({ key: '\0'.repeat(4_096), value: character.repeat(valueBytes) })}\n`);
     const chunks = Array.from({ length: Math.ceil(text.length / 65_536) }, (_, at) =>
@@ -83,7 +82,7 @@ test('a value that is too large is named with its place, however large', async (
     );
     for await (const line of linesOf(ReadableStream.from(chunks), 'file')) parseEntryLine(line);
   };
-  // The longest line that is right.
+  // The longest valid line.
   await read(1_048_576, '\0');
   await expect(read(7_300_000)).rejects.toThrow(LineFault);
   await expect(read(9_000_000)).rejects.toThrow('file, line 1: the line is longer than');
@@ -95,7 +94,7 @@ test('an import that waits for its next line ends when it is interrupted', async
   onTestFinished(() => spy.mockRestore());
   const controller = new AbortController();
   const options = { file: '-', only: 'all', json: true, timeoutMs: 1, signal: controller.signal } as const;
-  // Without a line nothing is asked of it.
+  // The client is never called, because no line arrives.
   const importing = importEntries({} as KvorumClient, options);
   controller.abort();
   await expect(importing).rejects.toMatchObject({ name: 'AbortError' });

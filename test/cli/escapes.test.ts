@@ -1,4 +1,4 @@
-// Bytes as visible text and back, and foreign text that must have no effect on a terminal.
+// Tests the escaping of bytes, and that untrusted text cannot control a terminal.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -18,7 +18,7 @@ const anyText = fc.string({ unit: 'binary' });
 const anyBytes = fc.oneof(
   fc.uint8Array(),
   anyText.map((text) => Buffer.from(text)),
-  // What shells and options make something of, at both ends.
+  // Characters that shells and option parsers treat specially, at both ends.
   fc
     .array(
       fc.constantFrom(
@@ -43,12 +43,12 @@ const anyBytes = fc.oneof(
 const controls = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069]/;
 
 describe('a key', () => {
-  test('that was printed is given back as it stands: the same bytes', () => {
+  test('parses back to the same bytes after printing', () => {
     fc.assert(
       fc.property(anyBytes, (bytes) => {
         const printed = escapeKey(bytes);
         expect(Buffer.from(parseKey(printed)).equals(Buffer.from(bytes))).toBe(true);
-        // Neither the shell's `read` nor the next command makes anything else of it.
+        // Neither the shell's `read` nor the next command may alter it.
         expect(printed).not.toMatch(controls);
         expect(printed.trim()).toBe(printed);
         expect(printed).not.toMatch(/^-/);
@@ -73,18 +73,18 @@ describe('a key', () => {
 });
 
 describe('an argument', () => {
-  test.each(['case/\ufffd', '\ufffd', 'a\ud800'])('that lost bytes is refused: %j', (text) => {
+  test.each(['case/\ufffd', '\ufffd', 'a\ud800'])('with invalid UTF-8 is rejected: %j', (text) => {
     expect(() => checkArguments(['get', text])).toThrow(/contains bytes that are not UTF-8.*\\xNN.*stdin/);
   });
 
-  test('of any other text passes', () => {
+  test('with any other text is accepted', () => {
     fc.assert(
       fc.property(anyText, (text) => text.includes('\ufffd') || checkArguments([text]) === undefined),
     );
   });
 });
 
-test('JSON is asked for by the option, not by a key of that name', () => {
+test('--json counts as an option, but not as a key after --', () => {
   expect(
     [
       ['get', 'a', '--json'],
@@ -94,13 +94,13 @@ test('JSON is asked for by the option, not by a key of that name', () => {
   ).toEqual([true, false, false]);
 });
 
-test('a variable from a file with the line ends of Windows loses their carriage return', () => {
+test('a variable from a file with Windows line endings loses its carriage return', () => {
   const environment = { KVORUM_TIMEOUT: '5s\r', KVORUM_NODE: 'n1', OTHER: 'x\r' };
   normalizeEnvironment(environment);
   expect(environment).toEqual({ KVORUM_TIMEOUT: '5s', KVORUM_NODE: 'n1', OTHER: 'x\r' });
 });
 
-describe('what is printed', () => {
+describe('printed output', () => {
   /** The bytes that an escaped line stands for. */
   const unescape = (line: string): Buffer => {
     const short = new Map([
@@ -111,7 +111,7 @@ describe('what is printed', () => {
     return Buffer.from(parseKey(line.replace(/\\[^x]/g, (part) => short.get(part) ?? part)));
   };
 
-  test('of a value stands for exactly its bytes, in one line', () => {
+  test('represents the exact bytes of a value on one line', () => {
     fc.assert(
       fc.property(anyBytes, (bytes) => {
         const line = escapeBytes(bytes);
@@ -122,7 +122,7 @@ describe('what is printed', () => {
     expect(escapeBytes(Buffer.from('\u001b[2J\n'))).toBe('\\x1b[2J\\n');
   });
 
-  test('has no effect on a terminal but lines, tabs and the colours of paint', () => {
+  test('contains no control characters except line feeds, tabs and colours', () => {
     fc.assert(
       fc.property(anyText, (text) => {
         expect(visible(text)).not.toMatch(controls);
@@ -138,7 +138,7 @@ describe('what is printed', () => {
     expect(visibleLines('a\n\tb\\ \u001b[31m')).toBe('a\n\tb\\ \\x1b[31m');
   });
 
-  test('as JSON means the same, without control characters', () => {
+  test('as JSON keeps its meaning without control characters', () => {
     fc.assert(
       fc.property(anyText, (text) => {
         expect(jsonOf({ text })).not.toMatch(controls);

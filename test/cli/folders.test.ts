@@ -1,4 +1,4 @@
-// Whether what options name can be written is found out before work begins.
+// Tests that output paths are checked before the work starts.
 
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { lstatSync, writeFileSync } from 'node:fs';
@@ -19,15 +19,15 @@ beforeEach(() => {
 
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
-describe('a folder', () => {
-  test('is made with all that is missing above it, also when it is there', () => {
+describe('a directory', () => {
+  test('is created with its missing parents, and may already exist', () => {
     const path = join(root, 'a', 'b', 'c');
     makeFolder('--out', path);
     makeFolder('--out', path);
     expect(lstatSync(path).isDirectory()).toBe(true);
   });
 
-  test('is checked without a trace', () => {
+  test('is checked without leaving anything behind', () => {
     checkFolder('--out', join(root, 'a', 'b'));
     mkdirSync(join(root, 'there'));
     checkFolder('--out', join(root, 'there'));
@@ -35,7 +35,7 @@ describe('a folder', () => {
     expect(readdirSync(join(root, 'there'))).toEqual([]);
   });
 
-  test.each([makeFolder, checkFolder])('is refused where a file stands', (act) => {
+  test.each([makeFolder, checkFolder])('is rejected if a file is in its path', (act) => {
     expect(() => act('--out', file)).toThrow(UsageError);
     expect(() => act('--out', file)).toThrow(`--out ${file} is a file; give a new or empty directory`);
     expect(() => act('--out', join(file, 'x', 'y'))).toThrow(`is under ${file}, which is a file`);
@@ -43,8 +43,8 @@ describe('a folder', () => {
     expect(readFileSync(file, 'utf8')).toBe('mine');
   });
 
-  // Node's recursive mkdir never comes back from there.
-  test.runIf(existsSync('/proc/self'))('is refused where nobody can make one', () => {
+  // Node's recursive mkdir never returns for this path.
+  test.runIf(existsSync('/proc/self'))('is rejected where it cannot be created', () => {
     expect(() => makeFolder('--out', '/proc/xx/yy')).toThrow(
       /--out \/proc\/xx\/yy cannot be created: ENOENT/,
     );
@@ -53,7 +53,7 @@ describe('a folder', () => {
 });
 
 describe('a file', () => {
-  test('is checked without a trace: what is there stays', () => {
+  test('is checked without being changed or created', () => {
     checkFile('--trace-json', file);
     checkFile('--trace-json', join(root, 'new'));
     symlinkSync(join(root, 'target'), join(root, 'link'));
@@ -63,7 +63,7 @@ describe('a file', () => {
     expect(lstatSync(join(root, 'link')).isSymbolicLink()).toBe(true);
   });
 
-  test('is refused with the errno', () => {
+  test('is rejected with the errno', () => {
     expect(() => checkFile('--trace-json', root)).toThrow(/^--trace-json .* cannot be written: EISDIR/);
     expect(() => checkFile('--trace-json', join(root, 'no', 'x'))).toThrow(/ENOENT/);
     expect(() => checkFile('--trace-json', join(file, 'x'))).toThrow(/ENOTDIR/);

@@ -1,10 +1,10 @@
-// Each command line loads only what it needs, and still finds all that there is.
+// Tests that each command line loads only the commands it needs, and that every command is reachable.
 
 import { describe, expect, test } from 'vitest';
 import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
 
 describe('the program', () => {
-  test('has every command under its own name alone, as among all', async () => {
+  test('loads each command by its name, with few others', async () => {
     const all = commandsOf(await createProgram());
     expect(all.length).toBeGreaterThan(40);
     for (const command of all) {
@@ -15,7 +15,7 @@ describe('the program', () => {
     }
   });
 
-  test('has all commands for words that name none', async () => {
+  test('loads all commands if the arguments name none', async () => {
     const all = commandsOf(await createProgram()).length;
     for (const argv of [['gte'], ['--help'], ['help', 'get'], ['toString']]) {
       expect(commandsOf(await createProgram(argv)), argv.join(' ')).toHaveLength(all);

@@ -1,5 +1,5 @@
-// A mirror between two clusters in virtual time: at each revision of the target it equals the revision of the
-// source that its record names, wherever the mirror was killed; and it stops where it could only guess.
+// Tests a mirror between two clusters in virtual time. At every revision, the target must match the source
+// revision in its record, wherever the mirror was killed. A mirror that may have missed changes must stop.
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -13,7 +13,7 @@ import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { torment } from '../sim/torment.js';
 
-/** Of stories under faults; `KVORUM_SEEDS` asks for more. */
+/** Seeds for the fault tests. `KVORUM_SEEDS` can increase the number. */
 const seeds = Math.max(6, Number(process.env['KVORUM_SEEDS'] ?? 0));
 
 class Pair implements AsyncDisposable {
@@ -34,7 +34,7 @@ class Pair implements AsyncDisposable {
     return new Pair(await testCluster({ seed: 2 * seed - 1 }), await testCluster({ seed: 2 * seed }));
   }
 
-  /** A mirror, as a process of its own that runs until `end`, or until it ends by itself. */
+  /** Starts a mirror, like a separate process, which runs until `end` or until it stops on its own. */
   mirror(given: Partial<MirrorOptions> = {}): Running {
     const controller = new AbortController();
     const mirror = new Mirror({
@@ -59,7 +59,7 @@ class Pair implements AsyncDisposable {
     return { mirror, ended, end };
   }
 
-  /** Copies and follows until the target has everything there is, and stays a mirror. */
+  /** Runs a mirror until the target has caught up, without switching over. */
   async bring(given: Partial<MirrorOptions> = {}): Promise<void> {
     const { revision } = await this.source.getWithRevision('any');
     const running = this.mirror(given);
@@ -84,7 +84,7 @@ class Pair implements AsyncDisposable {
     return this.from.waitFor(() => first, { timeoutMs: 600_000 });
   }
 
-  /** Each revision of the target at which it followed holds what the record says. */
+  /** Checks that every target revision after the copy matches the source revision in its record. */
   async compare(): Promise<number> {
     const changes = await this.target.history(recordKey, { limit: 10_000 });
     let compared = 0;
@@ -129,14 +129,14 @@ function envOf(cluster: TestCluster): MirrorEnv {
   };
 }
 
-/** What a mirror is about, at a revision. */
+/** The mirrored keys and values at a revision. */
 async function stateOf(client: Kvorum, revision?: number): Promise<[string, string][]> {
   const entries = await client.range({ revision }).all();
   const kept = entries.filter(({ keyText, leaseId }) => keyText !== recordKey && leaseId === 0);
   return kept.map((entry) => [entry.keyText, entry.text()]);
 }
 
-/** A client of which `txn` goes wrong as `failure` says, by the number of the call from 1. */
+/** Wraps a client so that `failure` handles each `txn`. Calls are numbered from 1. */
 function failing(client: Kvorum, failure: (call: number, txn: () => Promise<unknown>) => unknown): Kvorum {
   let calls = 0;
   return new Proxy(client, {
@@ -186,20 +186,20 @@ test('copies at one revision and follows, in whole transactions', async () => {
   await running.end();
 });
 
-test.each(['before', 'after'] as const)('killed %s each of its writes it goes on there', async (when) => {
+test.each(['before', 'after'] as const)('resumes when killed %s each of its writes', async (when) => {
   await using pair = await Pair.start();
   const { source, target } = pair;
   await fill(source, 1_100);
   const killed = new Error('killed');
   let kills = 0;
   for (let round = 0; round < 12; round++) {
-    // Each process lives for none, one or two writes.
+    // Each mirror survives zero, one or two writes.
     const client = failing(target, (call, txn) => {
       if (call <= round % 3) return undefined;
       return when === 'before' ? Promise.reject(killed) : txn().then(() => Promise.reject(killed));
     });
     const running = pair.mirror({ target: client });
-    // Written at once it may need fewer writes than the mirror lives for.
+    // Merged changes may need fewer writes than the mirror survives.
     await pair.reached(running, await change(source, 3, `round ${round}`)).catch(() => undefined);
     if ((await running.end()) === killed) kills++;
   }
@@ -213,7 +213,7 @@ test.each(['before', 'after'] as const)('killed %s each of its writes it goes on
   }
 });
 
-test('a write of which the answer is lost is done once', async () => {
+test('a write whose response is lost is applied once', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;
   await fill(source, 600);
@@ -251,7 +251,7 @@ test('waits while a cluster has no majority', async () => {
   await running.end();
 });
 
-/** Transactions of which each value is written once, whatever becomes of them. */
+/** Writes random transactions with unique values, ignoring their outcome. */
 async function changeAtRandom({ from }: Pair, random: Prng, isOver: () => boolean): Promise<void> {
   const kv = from.client({ timeoutMs: 500 });
   for (let i = 0; !isOver(); i++) {
@@ -266,7 +266,10 @@ async function changeAtRandom({ from }: Pair, random: Prng, isOver: () => boolea
   }
 }
 
-/** One mirror after the other, each ended wherever it is. Why those ended that did so by themselves. */
+/**
+ * Runs mirrors in sequence and kills each at a random point. Returns the errors of those that stopped on
+ * their own.
+ */
 async function mirrorAtRandom(pair: Pair, random: Prng, isOver: () => boolean): Promise<string[]> {
   const stops: string[] = [];
   for (let life = 0; !isOver(); life++) {
@@ -275,7 +278,7 @@ async function mirrorAtRandom(pair: Pair, random: Prng, isOver: () => boolean): 
     const running = pair.mirror({ source, target });
     await pair.from.advance(random.integer(1, random.pick([100, 4_000])));
     const error = await running.end();
-    // The last write of the one before may arrive late, and then is that of another mirror.
+    // The previous mirror's last write may arrive late, and then looks like a concurrent mirror.
     const isOvertaken = life > 0 && KvorumError.is(error, 'CONFLICT') && /another mirror/.test(error.message);
     if (!isOvertaken && !KvorumError.is(error, 'ABORTED')) stops.push(String(error));
     await Promise.all([source.close(), target.close()]);
@@ -297,7 +300,7 @@ test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
     isOver = true;
     await changing;
     expect(await mirroring).toEqual([]);
-    // What was given up may still be on its way.
+    // Abandoned requests may still be in flight.
     await Promise.all([from.advance(5_000), to.advance(5_000)]);
     await pair.bring();
     expect(await stateOf(target)).toEqual(await stateOf(source));
@@ -313,7 +316,7 @@ test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
   },
 );
 
-test('stops where history is gone, and copies anew when told to', async () => {
+test('stops if the history is compacted, and copies again with overwrite', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;
   await fill(source, 700);
@@ -327,7 +330,7 @@ test('stops where history is gone, and copies anew when told to', async () => {
   });
   await pair.bring({ overwrite: true });
   expect(await stateOf(target)).toEqual(await stateOf(source));
-  // What was equal was left alone.
+  // Identical keys were not rewritten.
   expect((await target.get('k699'))?.version).toBe(1);
 });
 
@@ -375,7 +378,7 @@ test('a source that was never written to is copied like any other', async () => 
   expect(await stateOf(pair.target)).toEqual([]);
 });
 
-test('of two at once, one stops, and nothing is mixed', async () => {
+test('one of two concurrent mirrors stops, and their writes are not mixed', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;
   await fill(source, 600);
@@ -384,7 +387,7 @@ test('of two at once, one stops, and nothing is mixed', async () => {
   expect(first.error).toMatchObject({ code: 'CONFLICT' });
   const left = both.find((one) => one !== first.one) as Running;
   await pair.reached(left, await change(source, 20, 'both'));
-  // Another one that comes later: whoever writes first goes on.
+  // With a mirror that starts later, the first to write continues.
   const late = pair.mirror();
   await pair.reached(late, 1);
   const revision = await change(source, 20, 'late');
@@ -397,7 +400,7 @@ test('of two at once, one stops, and nothing is mixed', async () => {
   await last.end();
 });
 
-test('leaves out what ends with a lease', async () => {
+test('skips keys that are attached to a lease', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;
   const lease = await source.lease({ ttlMs: 600_000 });
@@ -484,7 +487,7 @@ test('a target that took over from a lost source is never overwritten', async ()
   // A repeated command changes nothing.
   await takeOver(target, signal);
   expect((await target.getWithRevision('balance')).revision).toBe(revision);
-  // The way back.
+  // Mirror back in the other direction.
   const back = { source: target, target: source, overwrite: true, switchOver: true };
   expect(await pair.mirror(back).ended).toBeUndefined();
   expect(await stateOf(source)).toEqual([['balance', '5']]);
@@ -536,7 +539,7 @@ test('does not resume over what clients wrote to the target while it was stopped
   expect(await stateOf(target)).toEqual([['balance', '5']]);
 });
 
-test('a switch-over brings what is left and ends the mirror for good', async () => {
+test('a switch-over copies the remaining changes and ends the mirror permanently', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;
   await fill(source, 20);
@@ -545,16 +548,16 @@ test('a switch-over brings what is left and ends the mirror for good', async () 
   expect(await pair.mirror({ switchOver: true }).ended).toBeUndefined();
   expect(await target.range().all()).toHaveLength((await stateOf(source)).length);
   expect(await stateOf(target)).toEqual(await stateOf(source));
-  // By mistake: what was written since the switch is not touched.
+  // A mirror started by mistake must not touch writes made since the switch-over.
   expect(await pair.mirror().ended).toMatchObject({ code: 'CONFLICT' });
-  // The way back.
+  // Mirror back in the other direction.
   await target.put('since', '1');
   const back = { source: target, target: source };
   expect(await pair.mirror({ ...back, overwrite: true, switchOver: true }).ended).toBeUndefined();
   expect(await stateOf(source)).toEqual(await stateOf(target));
 });
 
-test('what has arrived is written in whole revisions, each key once, and not all at once', () => {
+test('the backlog returns whole revisions in bounded steps, with each key once', () => {
   const backlog = new Backlog();
   const put = (key: string, revision: number, size = 1): WatchEvent => {
     const value = Buffer.alloc(size, String(revision));

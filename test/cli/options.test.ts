@@ -36,14 +36,14 @@ describe('parsing', () => {
     }
   });
 
-  test('endpoints with TLS or without, which tools that bring their own clients do not take', () => {
+  test('endpoints with a ws:// or wss:// prefix, which plain addresses do not allow', () => {
     const endpoints = ['wss://a:1', 'ws://[::1]:2', 'b:3'];
     expect(parseEndpoints(endpoints.join())).toEqual(endpoints);
     expect(parseAddresses('a:1,b:3')).toEqual(['a:1', 'b:3']);
     expect(() => parseAddresses('wss://a:1')).toThrow('is not host:port');
   });
 
-  test('times', () => {
+  test('durations', () => {
     expect(['250ms', '2.5s', '1m', '2h', '1d'].map(parseDuration)).toEqual([
       250, 2_500, 60_000, 7_200_000, 86_400_000,
     ]);
@@ -52,11 +52,11 @@ describe('parsing', () => {
     }
   });
 
-  test('a time without its unit is refused, and what to write is said', () => {
+  test('a duration without a unit is rejected with a suggestion', () => {
     expect(() => parseDuration('5')).toThrow('It needs its unit: 5s for seconds, 5ms for milliseconds.');
   });
 
-  test('the help of every command with a time says its unit', async () => {
+  test('the help of every duration option lists the units', async () => {
     const options = commandsOf(await createProgram()).flatMap((command) =>
       command.options.map((option) => [nameOf(command), option] as const),
     );
@@ -112,7 +112,7 @@ describe('parsing', () => {
     expect(integerListParser(1, 10)('1, 5,10')).toEqual([1, 5, 10]);
   });
 
-  test('levels of consistency', () => {
+  test('consistency levels', () => {
     expect(parseConsistency('serializable')).toBe('serializable');
     expect(parseConsistency('2s')).toEqual({ maxStalenessMs: 2_000 });
     expect(() => parseConsistency('eventual')).toThrow();
@@ -120,7 +120,7 @@ describe('parsing', () => {
 });
 
 describe('exit codes', () => {
-  test('of every error code', () => {
+  test('are defined for every error code', () => {
     const codes = (Object.keys(errorCodes) as ErrorCode[]).map((code) => [
       code,
       exitCodeOf(new KvorumError(code, 'x')),
@@ -160,19 +160,19 @@ describe('exit codes', () => {
     });
   });
 
-  test('do not depend on what is known about the outcome, nor on knowing the code', () => {
+  test('do not depend on the outcome, and exist for unknown error codes', () => {
     expect(exitCodeOf(new KvorumError('UNAVAILABLE', 'x', { outcome: 'unknown' }))).toBe(5);
     expect(exitCodeOf(errorOf('OF_A_NEWER_SERVER', 'x', 'none'))).toBe(1);
   });
 
-  test('of a wrong command line and of a bug', () => {
+  test('are defined for usage errors and bugs', () => {
     expect(exitCodeOf(new UsageError('x'))).toBe(2);
     expect(exitCodeOf(new Error('x'))).toBe(1);
     expect(exitCodeOf(undefined)).toBe(1);
   });
 });
 
-describe('judge', () => {
+describe('cluster health', () => {
   const node = (reachable: boolean, role?: string): NodeReport =>
     ({
       id: 'n',
@@ -192,7 +192,7 @@ describe('judge', () => {
   });
 });
 
-describe('what a status finds', () => {
+describe('a problem that status finds', () => {
   const node = (facts: object): NodeReport =>
     ({ id: 'n', address: 'a:1', reachable: true, ...facts }) as never;
   const found = (...nodes: NodeReport[]): unknown => {
@@ -200,7 +200,7 @@ describe('what a status finds', () => {
     return finding === undefined ? undefined : [exitCodeOf(finding), finding.message];
   };
 
-  test('has its exit code: members that differ before a cluster that does not serve', () => {
+  test('has an exit code, with divergence taking precedence over unavailability', () => {
     expect(found(node({ role: 'leader' }))).toBeUndefined();
     expect(found(node({ role: 'follower' }))).toEqual([5, 'no leader: 1 of 1 nodes reachable']);
     const difference = 'n2 holds something else';
@@ -223,7 +223,7 @@ describe('the lines of a status', () => {
     expect(lines.slice(-2)).toEqual(['a:1 is not reachable: refused', 'n1: a:1 is not reachable: refused']);
   });
 
-  test('fit narrow terminals, and say in words what is not known', () => {
+  test('fit narrow terminals, and label unknown values', () => {
     const nodes = ['n1', 'n2'].map((id) => ({
       ...{ id, address: '127.0.0.1:7401', reachable: true, role: 'follower', state: 'running', pid: 12_345 },
       ...{ term: 3, commitIndex: 70_000, appliedIndex: 70_000, revision: 1, stateHash: 'ab'.repeat(8) },
@@ -243,7 +243,7 @@ describe('the lines of a status', () => {
     expect(text).not.toMatch(/undefined|NaN/);
   });
 
-  test('name what has no effect on the terminal, whatever nodes say of themselves', () => {
+  test('escape control characters that nodes report', () => {
     const node = { id: 'n\u001b[2J', address: 'a:1', reachable: true, role: 'leader', trouble: 'a\u0007b' };
     const lines = statusLines({ nodes: [node], term: 0 } as unknown as ClusterStatus, 80);
     expect(lines.join('\n')).toContain('n\\x1b[2J: a\\x07b');
@@ -266,7 +266,7 @@ describe('the ports of dev', () => {
     if (withData) mkdirSync(join(path, 'n1'));
   };
 
-  test('by default, by flags, by what the folder holds', () => {
+  test('come from the default, the flags or the data directory', () => {
     expect(choosePorts({ dataDir: folder() })).toEqual([7401, 7402, 7403]);
     expect(choosePorts({ dataDir: folder(), nodes: 1, port: 9000 })).toEqual([9000]);
     const used = folder();
@@ -288,7 +288,7 @@ describe('the ports of dev', () => {
     }
   });
 
-  test('no room below 65536', () => {
+  test('must all be below 65536', () => {
     expect(() => choosePorts({ dataDir: folder(), port: 65_534 })).toThrow(UsageError);
   });
 });

@@ -9,7 +9,7 @@ import { bar, Progress } from '../../src/cli/terminal/progress.js';
 describe('entryToJson', () => {
   const facts = { createRevision: 3, modRevision: 5, version: 2, leaseId: 0 };
 
-  test('any bytes come back, as text where they are text', () => {
+  test('round-trips any bytes, as text if they are UTF-8', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 50 }), fc.uint8Array({ maxLength: 50 }), (key, value) => {
         const json = JSON.parse(JSON.stringify(entryToJson({ key, value, ...facts }))) as Record<
@@ -26,14 +26,14 @@ describe('entryToJson', () => {
     );
   });
 
-  test('keys only: no value', () => {
+  test('omits the value with keysOnly', () => {
     const entry = { key: Buffer.from('a'), value: new Uint8Array(), ...facts };
     expect(entryToJson(entry, true)).toEqual({ key: 'a', ...facts });
   });
 });
 
-describe('tables and figures', () => {
-  test('columns align, figures to the right', () => {
+describe('tables and numbers', () => {
+  test('columns are aligned, with numbers to the right', () => {
     const rows = [
       ['node', 'term'],
       ['n1', '7'],
@@ -42,7 +42,7 @@ describe('tables and figures', () => {
     expect(alignColumns(rows, [1])).toEqual(['node  term', 'n1       7', 'n10     12']);
   });
 
-  test('columns without room stand below, behind the first one', () => {
+  test('columns that do not fit move to a second table, which repeats the first column', () => {
     const rows = [
       ['node', 'term', 'address', 'log'],
       ['n1', '7', 'a:1', '12 B'],
@@ -54,7 +54,7 @@ describe('tables and figures', () => {
     ]);
   });
 
-  test('a table fits every width that has room for two columns, and shows every cell', () => {
+  test('a table fits any width that allows two columns, and shows every cell', () => {
     const cell = fc.string({ minLength: 1, maxLength: 12 }).map((text) => `<${text.replace(/\s/g, '_')}>`);
     const table = fc.integer({ min: 2, max: 12 }).chain((columns) => {
       return fc.array(fc.array(cell, { minLength: columns, maxLength: columns }), {
@@ -71,7 +71,7 @@ describe('tables and figures', () => {
     );
   });
 
-  test('foreign text in a cell moves no column', () => {
+  test('untrusted text in a cell does not break the alignment', () => {
     const rows = [
       ['n\u001b[2J', 'x'],
       ['n1', 'y'],
@@ -79,7 +79,7 @@ describe('tables and figures', () => {
     expect(fitColumns(rows, [], 80)).toEqual(['n\\x1b[2J  x', 'n1        y']);
   });
 
-  test('bytes as people read them', () => {
+  test('byte counts are formatted with units', () => {
     expect([0, 999, 1_000, 12_345_678, 999_960_000, 5e9].map(formatBytes)).toEqual([
       '0 B',
       '999 B',
@@ -90,7 +90,7 @@ describe('tables and figures', () => {
     ]);
   });
 
-  test('a bar from nothing to full, whatever the numbers', () => {
+  test('a progress bar stays between empty and full for any input', () => {
     expect(bar(0, 10, 4)).toBe('[....] 0 %');
     expect(bar(5, 10, 4)).toBe('[##..] 50 %');
     expect(bar(20, 10, 4)).toBe('[####] 100 %');
@@ -99,14 +99,14 @@ describe('tables and figures', () => {
 });
 
 describe('readableLogLine', () => {
-  test('structured lines become words, others stay', () => {
+  test('formats JSON lines as text, and leaves other lines unchanged', () => {
     const line = JSON.stringify({ level: 40, time: 1, pid: 2, hostname: 'h', msg: 'slow disk', ms: 80 });
     expect(readableLogLine(line)).toBe('warning: slow disk (ms 80)');
     expect(readableLogLine('{"broken')).toBe('{"broken');
     expect(readableLogLine('plain words')).toBe('plain words');
   });
 
-  test('stay one line, whatever a message holds', () => {
+  test('returns one line for any message', () => {
     const line = JSON.stringify({ level: 50, msg: 'a\nn2: b', peer: '\u001b[2J' });
     expect(readableLogLine(line)).toBe('error: a\\nn2: b (peer \\x1b[2J)');
   });
@@ -122,7 +122,7 @@ describe('progress', () => {
     vi.useRealTimers();
   });
 
-  /** What is written in three minutes and a half of work. */
+  /** The output of three and a half minutes of work. */
   function written(isTerminal: boolean): string[] {
     vi.useFakeTimers();
     const pieces: string[] = [];

@@ -1,5 +1,5 @@
-// The page of the command line says what the program says: its parts that are lists are made from the program
-// and compared. Vitest's `--update` writes them anew; the rest of the page is written by hand.
+// Generates the reference sections of docs/command-line.md from the CLI, and compares them with the page.
+// Vitest's `--update` rewrites them. The rest of the page is written by hand.
 
 import type { Argument, Command, Option } from 'commander';
 import { readFileSync } from 'node:fs';
@@ -19,7 +19,7 @@ const isShared = (option: Option): boolean =>
 const table = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
   [head, head.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 
-/** Words as Markdown shows them unchanged. */
+/** Escapes text for Markdown. */
 const words = (text: string): string => text.replace(/[\\|<>*_]/g, '\\$&');
 
 function optionRow({
@@ -80,7 +80,7 @@ const sections: Readonly<Record<string, string>> = {
   'Environment variables': table(['variable', 'instead of'], variableRows()),
 };
 
-test('the lists of the page are those of the program', async () => {
+test('the reference sections of docs/command-line.md match the CLI', async () => {
   let page = readFileSync(path, 'utf8');
   for (const [heading, list] of Object.entries(sections)) {
     const pattern = new RegExp(`(\\n## ${heading}\\n(?:(?!\\n## )[^])*?<!-- list -->)[^]*?(<!-- end -->)`);

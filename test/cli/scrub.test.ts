@@ -1,4 +1,4 @@
-// Which nodes `kvorum scrub` asks, and what it says when one cannot scrub.
+// Tests which nodes `kvorum scrub` verifies, and its errors when a node cannot be scrubbed.
 
 import { expect, test } from 'vitest';
 import { nodesToScrub } from '../../src/cli/commands/scrub.js';
@@ -27,14 +27,14 @@ test('a name means the current instance of a member', () => {
   expect(nodesToScrub([node('n1'), node('n2.1f0c77ab')], 'n2')).toEqual([node('n2.1f0c77ab')]);
 });
 
-test('a node that is unknown or down is refused', () => {
+test('an unknown or unreachable node is rejected', () => {
   const nodes = [node('n1'), node('n2', { reachable: false, reason: 'connection refused' })];
   expect(() => nodesToScrub(nodes, 'n9')).toThrow('--node n9 is not a member; the members are n1, n2');
   expect(() => nodesToScrub(nodes, 'n2')).toThrow('node n2 is unreachable');
   expect(() => nodesToScrub(nodes.slice(1), 'n1')).toThrow('no node is reachable: connection refused');
 });
 
-test('a node without the topic is named, with what to do', async () => {
+test('a node that does not support scrubbing is reported with advice', async () => {
   const engine = {
     nowMs: () => 0,
     alarm: () => ({ set: () => undefined, clear: () => undefined }),

@@ -1,4 +1,4 @@
-// What `kvorum sim` makes of its arguments and of what runs come to.
+// Tests the argument parsing and reports of `kvorum sim`.
 
 import { describe, expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/main.js';
@@ -46,7 +46,7 @@ describe('the kind of a failure', () => {
     expect(failureKindOf(run(1, id))).toBe(kind);
   });
 
-  test('is none when nothing broke, determinism when runs differed', () => {
+  test('is undefined for a passing run, and determinism if two runs differed', () => {
     expect(failureKindOf(run(1))).toBeUndefined();
     const divergence = { eventsEqual: 3, first: undefined, hashes: ['a', 'b'] as const };
     expect(failureKindOf({ ...run(1), divergence })).toBe('determinism');
@@ -55,7 +55,7 @@ describe('the kind of a failure', () => {
 });
 
 describe('the report', () => {
-  test('fails for what is too rare over many seeds, when it is asked to', () => {
+  test('fails on insufficient coverage over many seeds, if enabled', () => {
     const report = new SimReport(1);
     report.hasFloors = true;
     const coverage = Object.fromEntries(coverageMarks.map(({ name }) => [name, 1]));
@@ -100,7 +100,7 @@ describe('the report', () => {
     expect(report.lines().join('\n')).toContain('seed 1: 1 passed, 0 failed, interrupted\n1 seed, ');
   });
 
-  test('fails when something that was asked for could not be written', () => {
+  test('fails if requested output could not be written', () => {
     const report = new SimReport(1);
     report.isIncomplete = true;
     expect(report.exitCode).toBe(exitCodes.failure);
@@ -117,7 +117,7 @@ describe('the report', () => {
   });
 });
 
-describe('the table of what happened', () => {
+describe('the coverage table', () => {
   const counts = new Map([
     ['failed with TIMEOUT, unknown', { sum: 3, seeds: 2 }],
     ['fault: reset', { sum: 7, seeds: 10 }],
@@ -125,7 +125,7 @@ describe('the table of what happened', () => {
     ['elections', { sum: 1_234, seeds: 1_000 }],
   ]);
 
-  test('has groups in their order, and a sentence for everything', () => {
+  test('lists the groups in order, and describes every row', () => {
     const lines = coverageLines(counts, 1_000).map((line) => line.trim());
     expect(lines).toEqual([
       'times  of seeds  at least  what happened',
@@ -159,7 +159,7 @@ describe('the table of what happened', () => {
     expect(shown.sort()).toEqual(names.sort());
   });
 
-  test('knows everything that runs count', () => {
+  test('includes every counter that runs produce', () => {
     const counted = new Set<string>();
     for (const seed of [3, 24, 31, 40, 41, 42]) {
       const { coverage } = runSimulation(planOf(seed, { safetyMs: 3_000 }));

@@ -1,4 +1,4 @@
-// What `kvorum start` refuses before it opens anything, and what it does about a join that is retried.
+// Tests the validation that `kvorum start` does before opening anything, and its handling of a retried join.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -71,7 +71,7 @@ describe('a join that is retried with another address', () => {
     expect(await retry({ clusterId: 'other' })).toEqual([expect.stringContaining('--join was ignored')]);
   });
 
-  test('prints why the address is refused', async () => {
+  test('prints why the address is rejected', async () => {
     expect(await retry({ refusal: 'taken' })).toEqual([
       'warning: the cluster keeps the address old:1 for n2: taken',
     ]);

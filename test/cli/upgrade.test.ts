@@ -1,4 +1,4 @@
-// `kvorum upgrade`: what it would raise, and what it shows before it asks.
+// Tests how `kvorum upgrade` chooses the format level, and what it shows before asking for confirmation.
 
 import { describe, expect, test } from 'vitest';
 import { levelLines, planOf } from '../../src/cli/commands/upgrade.js';
@@ -14,18 +14,18 @@ const statusOf = (nodes: NodeReport[], leader: string | undefined = 'n1'): Clust
   nodes,
 });
 
-describe('what is raised', () => {
-  test('is the level that all nodes know, from that of the leader', () => {
+describe('the upgrade plan', () => {
+  test("goes from the leader's level to the highest that all nodes support", () => {
     const nodes = [node('n1'), node('n2', { formatLevelMax: 2 }), node('n3')];
     expect(planOf(statusOf(nodes))).toEqual({ kind: 'raise', from: 1, to: 2 });
   });
 
-  test('is nothing when the cluster is there already', () => {
+  test('is empty if the cluster is already at that level', () => {
     const nodes = [node('n1', { formatLevel: 2 }), node('n2', { formatLevelMax: 2 })];
     expect(planOf(statusOf(nodes))).toEqual({ kind: 'nothing', level: 2 });
   });
 
-  test('is not decided while a node does not answer, or nobody leads', () => {
+  test('fails while a node is unreachable or there is no leader', () => {
     const silent = { id: 'n2', address: 'n2:1', reachable: false };
     const words = /no response from n2: .*; start it$/;
     expect(() => planOf(statusOf([node('n1'), silent]))).toThrow(words);

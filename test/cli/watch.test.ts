@@ -1,4 +1,4 @@
-// What `kvorum watch` makes of a set that is cut off, as at a lost connection, and begins anew.
+// Tests the output of `kvorum watch` when a resync is interrupted, as by a lost connection, and restarts.
 
 import { expect, test } from 'vitest';
 import { lineOf, noticesOf, noticeToJson } from '../../src/cli/commands/watch-notices.js';
@@ -11,7 +11,7 @@ function partOfSet(keys: string, revision: number, isFirst: boolean, more: boole
   return { kind: 'resync', reason: 'compacted', revision, events, more, isFirst, position };
 }
 
-test('a set that is cut off is followed by the beginning of another one', () => {
+test('an interrupted resync is followed by the start of a new one', () => {
   const batches = [
     partOfSet('ab', 7, true, true),
     partOfSet('a', 9, true, true),

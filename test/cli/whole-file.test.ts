@@ -1,4 +1,4 @@
-// Files of backups and exports: what may be replaced by one.
+// Tests which files a backup or export may replace.
 
 import { lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { endAll, temporaryFolder } from '../e2e/processes.js';
 
 afterEach(endAll);
 
-test('a file is replaced once the next one is whole', async () => {
+test('a file is replaced only when the new one is complete', async () => {
   const path = join(temporaryFolder(), 'shop.backup');
   writeFileSync(path, 'old');
   const file = await WholeFile.create(path);
@@ -18,7 +18,7 @@ test('a file is replaced once the next one is whole', async () => {
   expect(readFileSync(path, 'utf8')).toBe('new');
 });
 
-test('what only leads elsewhere, as /dev/stdout does, is refused and stays', async () => {
+test('a symlink such as /dev/stdout is rejected and left in place', async () => {
   const folder = temporaryFolder();
   const path = join(folder, 'stdout');
   symlinkSync('/dev/null', path);
