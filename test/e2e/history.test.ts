@@ -35,9 +35,13 @@ describe('txn', () => {
   });
 
   test('tells where a file is wrong, and does nothing', async () => {
-    const wrong = 'success:\n  - { put: wrong, value: 1 }\n  - { putt: wrong }\n';
+    const wrong = 'success:\n  - { put: wrong, value: [1] }\n  - { putt: wrong }\n';
     for (const [text, words] of [
-      [wrong, 'stdin, line 2, column 5: value in success[0]'],
+      [wrong, 'stdin, line 2, column 19: value must be text'],
+      [
+        'success:\n  - { put: wrong, value: x }\n  - { putt: wrong }\n',
+        'stdin, line 3, column 5: putt is not a field',
+      ],
       [
         'success:\n  - { put: wrong, value: x }\nfailur: []\n',
         'stdin, line 3, column 9: failur is not a field',

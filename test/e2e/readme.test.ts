@@ -96,7 +96,7 @@ describe('README', () => {
     expect(names.join()).toBe(
       'put,get,delete,range,count,txn,history,diff,undo,revision-at,compact,watch,lease list,lease grant,' +
         'lease keep,lease revoke,lease keys,lock,elect,status,member list,member promote,' +
-        'member replace,member remove,member transfer,member move,upgrade,backup save,export,import,mirror',
+        'member replace,member remove,member transfer,member move,upgrade,raise-revision,scrub,backup save,export,import,mirror',
     );
   });
 
@@ -156,7 +156,7 @@ describe('README', () => {
     };
     expect(scripts['start']).toBe('exec node bin/kvorum.js dev');
     expect(scripts['prepare']).toBe('npm run build');
-    for (const [, name] of readme.matchAll(/`npm run ([a-z:]+)/g))
+    for (const [, name] of readme.matchAll(/`npm run ([a-z\d:]+)/g))
       expect(scripts, name).toHaveProperty([name ?? '']);
     const inCi = readFileSync(join(root, '.ci/run'), 'utf8');
     expect(inCi).toContain('npm ci && npm test');
