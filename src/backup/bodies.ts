@@ -90,7 +90,8 @@ export function checkVersions(
     const revision = numberAt(body, at);
     const sub = body.readUInt32BE(at + 8);
     const follows = revision > last || (revision === last && sub > lastSub);
-    if (!follows || revision > revisionMax) return `${revision}.${sub} comes after ${last}.${lastSub}`;
+    if (!follows || revision > revisionMax)
+      return `version ${revision}.${sub} is out of order: it comes after ${last}.${lastSub}`;
     const isDeleted = body[at + 12] === deleted;
     if (isDeleted) deletions++;
     else versions++;
@@ -106,18 +107,18 @@ export function checkVersions(
 }
 
 function endOfVersion(body: Buffer, at: number): number | string {
-  if (at + headBytes > body.length) return 'it ends within a version';
+  if (at + headBytes > body.length) return 'the frame ends inside a version';
   const kind = body[at + 12];
   const keyBytes = body.readUInt16BE(at + 13);
   const next = at + headBytes + keyBytes;
-  if (kind !== written && kind !== deleted) return `a version is of the unknown kind ${kind}`;
+  if (kind !== written && kind !== deleted) return `a version has the unknown kind ${kind}`;
   if (keyBytes > kvLimits.keyBytesMax) return `a key of ${keyBytes} bytes is over the limit`;
-  if (next + (kind === written ? writtenBytes : 0) > body.length) return 'it ends within a key';
+  if (next + (kind === written ? writtenBytes : 0) > body.length) return 'the frame ends inside a key';
   if (kind === deleted) return next;
   const valueBytes = body.readUInt32BE(next + 24);
   if (valueBytes > kvLimits.valueBytesMax) return `a value of ${valueBytes} bytes is over the limit`;
   const end = next + writtenBytes + valueBytes;
-  return end > body.length ? 'it ends within a value' : end;
+  return end > body.length ? 'the frame ends inside a value' : end;
 }
 
 /** Decodes a body that passed `checkVersions`. The values are views into it. */
@@ -165,7 +166,7 @@ export function encodeMoments(moments: readonly Moment[]): Uint8Array {
 }
 
 export function decodeMoments(body: Buffer): Moment[] | string {
-  if (body.length % momentBytes !== 0) return 'it ends within a moment';
+  if (body.length % momentBytes !== 0) return 'the frame ends inside a revision timestamp';
   return Array.from({ length: body.length / momentBytes }, (_, at) => ({
     revision: numberAt(body, momentBytes * at),
     clusterTimeMs: numberAt(body, momentBytes * at + 8),
@@ -181,7 +182,7 @@ export function encodeTotals({ versions, deletions, moments, bytes }: BackupTota
 }
 
 export function decodeTotals(body: Buffer): BackupTotals | string {
-  if (body.length !== totalsBytes) return `its end has ${body.length} bytes, not ${totalsBytes}`;
+  if (body.length !== totalsBytes) return `the end frame has ${body.length} bytes, not ${totalsBytes}`;
   const [versions = 0, deletions = 0, moments = 0, bytes = 0] = [0, 8, 16, 24].map((at) =>
     numberAt(body, at),
   );

@@ -90,7 +90,8 @@ export class BackupDecoder {
 
   private partOf(frame: Frame): CheckedPart | string {
     const { kind } = frame;
-    if (!followers[this.last].includes(kind)) return `${kind} comes after ${this.last}`;
+    if (!followers[this.last].includes(kind))
+      return `unexpected frame order: ${kind} comes after ${this.last}`;
     this.last = kind;
     const body = bodyOf(frame);
     if (typeof body === 'string') return body;
@@ -117,7 +118,7 @@ export class BackupDecoder {
         const totals = decodeTotals(body);
         if (typeof totals === 'string') return totals;
         const isWhole = JSON.stringify(totals) === JSON.stringify(this.totals);
-        return isWhole ? { kind, totals } : 'it does not hold as much as its end says';
+        return isWhole ? { kind, totals } : 'its contents do not match the totals in the end frame';
       }
       default:
         return assertNever(kind);
@@ -127,7 +128,7 @@ export class BackupDecoder {
   private misplacedMoment(moments: readonly Moment[]): string | undefined {
     const wrong = moments.find(({ revision }) => revision > this.revision);
     this.totals = { ...this.totals, moments: this.totals.moments + moments.length };
-    return wrong && `it tells when revision ${wrong.revision} was written, and ends before it`;
+    return wrong && `it has a timestamp for revision ${wrong.revision}, which is newer than the backup`;
   }
 }
 
@@ -136,6 +137,6 @@ function bodyOf({ packing, body }: Frame): Buffer | string {
   try {
     return inflateRawSync(body, { maxOutputLength: bodyBytesMax });
   } catch {
-    return 'what was packed cannot be unpacked';
+    return 'a compressed frame cannot be decompressed';
   }
 }

@@ -74,5 +74,7 @@ export function decodeHeader(bytes: Uint8Array): BackupHeader | string {
   if (wrong !== undefined) return `its header has no valid "${wrong}"`;
   const present = names.filter((name) => header[name] !== undefined);
   const known = Object.fromEntries(present.map((name) => [name, header[name]])) as unknown as BackupHeader;
-  return known.compactedRevision > known.revision ? 'its header compacts more than was written' : known;
+  return known.compactedRevision > known.revision
+    ? 'its header has a compactedRevision above its revision'
+    : known;
 }

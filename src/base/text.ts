@@ -28,7 +28,7 @@ export function decodeFileText(bytes: Uint8Array): string {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (cause) {
-    throw new Error(`is not text in ${encoding.toUpperCase()}: save it as UTF-8`, { cause });
+    throw new Error(`is not valid ${encoding.toUpperCase()} text: save it as UTF-8`, { cause });
   }
 }
 

@@ -69,7 +69,7 @@ export class Credentials {
     if (certificate === undefined || key === undefined) {
       if (certificate === undefined && key === undefined) return;
       const [given, missing] = certificate === undefined ? [key, 'certificate'] : [certificate, 'key'];
-      throw new KvorumError('CONFIG', `${given?.source} is of no use without its ${missing}: give both`);
+      throw new KvorumError('CONFIG', `${given?.source} cannot be used without its ${missing}: give both`);
     }
     const inFile = bestFirst(readCertificates(certificate), time);
     this.#key = readKey(key, passphrase);
@@ -201,11 +201,13 @@ function checkTimes(certificate: X509Certificate, source: string, time: Time): v
   const { subject, validFrom, validTo } = certificate;
   const who = `${source} (${oneLine(subject)})`;
   if (expiryMsOf(certificate) < time.nowMs) {
-    const advice = isAuthority(certificate) ? '' : ': make another one (kvorum cert renew)';
-    throw new KvorumError('CONFIG', `${who} has expired on ${validTo}${advice}`);
+    const advice = isAuthority(certificate) ? '' : ': renew it (kvorum cert renew)';
+    throw new KvorumError('CONFIG', `${who} expired on ${validTo}${advice}`);
   }
-  const fact = `${who} is valid from ${validFrom} on, and it is ${new Date(time.nowMs).toUTCString()} here`;
-  throw new KvorumError('CONFIG', fact);
+  throw new KvorumError(
+    'CONFIG',
+    `${who} is not valid until ${validFrom}, and this machine's clock reads ${new Date(time.nowMs).toUTCString()}`,
+  );
 }
 
 /** Explains where the chain breaks off. */
@@ -227,12 +229,12 @@ function untrustedError(
     cause = ', and its authority key identifier names another certificate of that CA: reissue it';
   } else if (namesakes.length > 0) {
     // `kvorum cert init` and `kvorum cert rotate` give every CA of a cluster the same name.
-    cause = ', another one of the same name: kvorum cert show tells them apart';
+    cause = ', another one of the same name: compare them with kvorum cert show';
   } else if (isSelfIssued(top)) {
     cause = top === leaf ? ': it is self-signed' : `: add that root to ${caSource} to trust it`;
   }
   return new KvorumError(
     'CONFIG',
-    `${source} was not issued by an authority of ${caSource}, but by ${oneLine(top.issuer)}${cause}`,
+    `${source} was not issued by a CA in ${caSource}, but by ${oneLine(top.issuer)}${cause}`,
   );
 }

@@ -41,7 +41,7 @@ export function parseDenyList({ source, text }: NamedText, cluster?: string): De
     } else if (identity === undefined) {
       fault ??= `${where} must be a URI such as kvorum://shop/node/n1 or a SHA-256 fingerprint of 64 digits`;
     } else if (cluster !== undefined && identity.cluster !== cluster) {
-      fault ??= `${where} must be of the cluster ${cluster}`;
+      fault ??= `${where} must name the cluster ${cluster}`;
     } else entries.add(entry);
   }
   return { entries, fault };

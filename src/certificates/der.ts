@@ -85,5 +85,5 @@ function readLength(bytes: Uint8Array, at: number): { readonly from: number; rea
 }
 
 function broken(): KvorumError {
-  return new KvorumError('IDENTITY', 'the certificate has a field that goes beyond its end');
+  return new KvorumError('IDENTITY', 'the certificate is malformed: a field is truncated');
 }

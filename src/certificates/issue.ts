@@ -111,8 +111,10 @@ interface Content {
 
 function signed(key: KeyObject, { issuer, subject, publicKey, validity, extensions }: Content): string {
   if (key.asymmetricKeyType !== 'ec') {
-    const fact = `the key of the authority is of the kind ${key.asymmetricKeyType}, and must be an EC key`;
-    throw new KvorumError('CONFIG', `${fact}: sign with the tools of that authority`);
+    throw new KvorumError(
+      'CONFIG',
+      `the CA key must be an EC key, not ${key.asymmetricKeyType}: sign with that CA's own tools`,
+    );
   }
   const serial = randomBytes(16);
   // Makes the serial number positive and of fixed length.

@@ -52,15 +52,15 @@ export function judge(
     if (rules.denied.has(fingerprintOf(one))) throw deny(ofCa ?? 'its fingerprint');
     if (rules.denied.has(keyFingerprintOf(key))) throw deny(ofCa ? `the key of ${ofCa}` : 'its key');
   }
-  if (leaf.ca) throw refuse('it is that of an authority');
+  if (leaf.ca) throw refuse('it is a CA certificate');
   const identity = identityIn(leaf, rules);
   if (identity.cluster !== rules.cluster) {
-    throw refuse(`it is of the cluster ${identity.cluster}, and this is ${rules.cluster}`);
+    throw refuse(`it belongs to the cluster ${identity.cluster}, not ${rules.cluster}`);
   }
   if (rules.denied.has(uriOf(identity))) throw deny(uriOf(identity));
   if (identity.kind === 'user' && allowsPurpose(leaf, 'server')) {
     throw refuse(
-      'it is a user’s, and could pass for a server: its extended key usage must be clientAuth without serverAuth',
+      'a user certificate must not be usable by a server: its extended key usage must be clientAuth without serverAuth',
     );
   }
   return identity;
@@ -71,13 +71,13 @@ function isUnsentRoot(authority: X509Certificate, { presented }: Chain): boolean
   return isSelfIssued(authority) && !presented.some((one) => one.fingerprint256 === authority.fingerprint256);
 }
 
-const untrusted = 'its authority is not trusted here';
+const untrusted = 'its CA is not trusted here';
 const incomplete = `${untrusted}, or an intermediate CA is missing from its chain`;
 /** Descriptions of OpenSSL's chain verification errors. */
 const chainFaults: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: 'it has expired, or its authority has',
+  CERT_HAS_EXPIRED: 'it has expired, or its CA has',
   CERT_NOT_YET_VALID: 'it is not valid yet, by the clock of this machine',
-  INVALID_PURPOSE: 'it is not meant for this side of a connection',
+  INVALID_PURPOSE: 'its key usage does not allow this side of a connection',
   DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
   SELF_SIGNED_CERT_IN_CHAIN: untrusted,
   UNABLE_TO_GET_ISSUER_CERT: untrusted,
@@ -98,11 +98,11 @@ export function refusalOf(
   rule: string,
   code: 'IDENTITY' | 'DENIED' = 'IDENTITY',
 ): KvorumError {
-  if (certificate === undefined) return new KvorumError('IDENTITY', `no certificate was shown: ${rule}`);
+  if (certificate === undefined) return new KvorumError('IDENTITY', `no certificate was presented: ${rule}`);
   const { subject, issuer, validTo } = certificate;
   const words = `${plain(subject)}, issued by ${plain(issuer)}, valid until ${validTo}`;
   // The rule comes first, because the log truncates text that unauthenticated peers can influence.
-  return new KvorumError(code, `${rule}; the certificate is that of ${words}`);
+  return new KvorumError(code, `${rule}; certificate: ${words}`);
 }
 
 /** SHA-256, 64 hexadecimal digits in lower case. */
@@ -132,7 +132,7 @@ function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): I
   const { uris, hosts } = subjectNamesOf(leaf);
   const own = uris.filter((uri) => uri.toLowerCase().startsWith(identityScheme));
   if (own.length > 1) {
-    throw refusalOf(leaf, `it has ${own.length} URIs of ${identityScheme}, and may have one`);
+    throw refusalOf(leaf, `it has ${own.length} ${identityScheme} URIs, but only one is allowed`);
   }
   const [uri] = own;
   if (uri !== undefined) {
@@ -144,10 +144,11 @@ function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): I
   const [path] = mapped;
   const identity = path === undefined ? undefined : identityAt(cluster, path);
   if (identity !== undefined && mapped.size === 1) return identity;
-  const fact = mapped.size > 1 ? 'its names stand for several' : 'it has no URI of kvorum://';
   throw refusalOf(
     leaf,
-    `${fact}, so that nobody knows for whom it speaks: give it one such URI, or one DNS name of tls.names`,
+    mapped.size > 1
+      ? 'its DNS names map to several identities: give it one kvorum:// URI, or only one DNS name listed in tls.names'
+      : 'it has no kvorum:// URI to identify it: give it one, or one DNS name listed in tls.names',
   );
 }
 
@@ -156,10 +157,12 @@ export function weaknessOf(key: KeyObject): string | undefined {
   const { asymmetricKeyType: kind = 'unknown', asymmetricKeyDetails: details } = key;
   if (kind.startsWith('ed')) return undefined;
   if (kind === 'ec')
-    return curves.has(details?.namedCurve ?? '') ? undefined : `its curve is ${details?.namedCurve}`;
-  if (!kind.startsWith('rsa')) return `keys of the kind ${kind} are not taken`;
+    return curves.has(details?.namedCurve ?? '')
+      ? undefined
+      : `its curve is ${details?.namedCurve}, which is not supported`;
+  if (!kind.startsWith('rsa')) return `${kind} keys are not supported`;
   const bits = details?.modulusLength ?? 0;
-  return bits >= rsaBitsMin ? undefined : `a key of ${bits} bits is weaker than ${rsaBitsMin}`;
+  return bits >= rsaBitsMin ? undefined : `a key of ${bits} bits is below the minimum of ${rsaBitsMin}`;
 }
 
 /** Sanitizes an untrusted name for a message: one line, no control characters, bounded length. */

@@ -76,10 +76,10 @@ export function readKey(file: NamedText, passphrase?: string): KeyObject {
     return createPrivateKey(passphrase === undefined ? key : { key, passphrase });
   } catch (cause) {
     // OpenSSL's error text is omitted, so that nothing about the key can leak into a message.
-    const fact = isEncrypted
-      ? 'has another passphrase than the one that was given'
-      : `has a private key that cannot be read (${label}, line ${line})`;
-    throw new KvorumError('CONFIG', `${source} ${fact}`, {
+    const message = isEncrypted
+      ? `${source} cannot be decrypted: wrong passphrase`
+      : `${source} has a private key that cannot be read (${label}, line ${line})`;
+    throw new KvorumError('CONFIG', message, {
       details: { code: (cause as NodeJS.ErrnoException).code },
     });
   }
@@ -105,7 +105,9 @@ function blocksOf({ source, text }: NamedText): Block[] {
     for (let at = 0; at < parts.length; at += 3) {
       const [between = '', kind, label = ''] = parts.slice(at, at + 3);
       if (damagedMarker.test(between)) {
-        throw configError(`${source}: line ${line} is a damaged BEGIN or END line: each side needs five "-"`);
+        throw configError(
+          `${source}: line ${line} is a malformed BEGIN or END line: each side needs five "-"`,
+        );
       }
       if (open !== undefined) open = { ...open, body: `${open.body}${between}\n` };
       if (kind === undefined) continue;
@@ -137,7 +139,7 @@ function parseCertificate(source: string, block: Block): X509Certificate {
   } catch (cause) {
     throw new KvorumError(
       'CONFIG',
-      `${source} has a certificate that cannot be read: the one in line ${block.line} is damaged or incomplete`,
+      `${source} has a certificate that cannot be read: the one in line ${block.line} is corrupt or incomplete`,
       { cause },
     );
   }

@@ -40,24 +40,29 @@ export function requestOf({ identity, hosts }: Omit<Subject, 'publicKey'>, key: 
 
 /** Parses and verifies a request. Throws `CONFIG`, naming the file and the problem. */
 export function readRequest({ source, text }: NamedText): Subject {
-  const refuse = (fact: string): KvorumError => new KvorumError('CONFIG', `${source} ${fact}`);
+  const refuse = (problem: string): KvorumError => new KvorumError('CONFIG', `${source} ${problem}`);
   const [, said, uri = '', hostList = '', keyText = '', signature = ''] =
     pattern.exec(text.replaceAll('\r\n', '\n')) ?? [];
   if (said === undefined) {
-    throw refuse('is no request for a certificate, or one of another version: make it with this one');
+    throw refuse(
+      'is not a certificate request, or has an unsupported format: create it with this version of kvorum',
+    );
   }
   const publicKey = readPublicKey(keyText);
-  if (publicKey === undefined) throw refuse('has a public key that cannot be read: make the request anew');
+  if (publicKey === undefined) throw refuse('has a public key that cannot be read: create a new request');
   if (!verify(digestOf(publicKey), Buffer.from(said), publicKey, Buffer.from(signature, 'base64'))) {
-    throw refuse('was changed since it was made, or not made with its key: make it anew');
+    throw refuse(
+      'has an invalid signature (it was modified, or signed with another key): create a new request',
+    );
   }
   const identity = identityOfUri(uri);
   if (identity === undefined) throw refuse(`asks for ${uri}, which names neither a node nor a user`);
   const hosts = hostList === '' ? [] : hostList.split(' ');
   const broken = hosts.find((host) => hostOf(host) !== host);
-  if (broken !== undefined) throw refuse(`asks for ${broken}, which is no host`);
-  if (hosts.length > hostsMax) throw refuse(`asks for ${hosts.length} hosts, and may for ${hostsMax}`);
-  if (identity.kind === 'user' && hosts.length > 0) throw refuse('asks for hosts, and a user has none');
+  if (broken !== undefined) throw refuse(`asks for ${broken}, which is not a valid host`);
+  if (hosts.length > hostsMax) throw refuse(`asks for ${hosts.length} hosts, over the limit of ${hostsMax}`);
+  if (identity.kind === 'user' && hosts.length > 0)
+    throw refuse('asks for hosts, which a user certificate cannot have');
   return { identity, hosts, publicKey };
 }
 

@@ -112,5 +112,5 @@ export function expiryMsOf({ validTo }: X509Certificate): number {
  * `undefined` for their empty subject despite its type declarations.
  */
 export function oneLine(name: string | undefined): string {
-  return name === undefined ? 'nobody' : name.replaceAll('\n', ', ');
+  return name === undefined ? '(no name)' : name.replaceAll('\n', ', ');
 }

@@ -28,7 +28,10 @@ export class ByteWindow {
   /** Adds a batch that ends at `lastIndex`, which must not be below the previous batch's. */
   push(lastIndex: LogIndex, bytes: number): void {
     const previous = this.lastIndexes.at(-1);
-    assert(this.count === 0 || previous === undefined || previous <= lastIndex, 'window pieces out of order');
+    assert(
+      this.count === 0 || previous === undefined || previous <= lastIndex,
+      'batches were added to the window out of order',
+    );
     this.lastIndexes.push(lastIndex);
     this.sizes.push(bytes);
     this.openBytes += bytes;

@@ -78,7 +78,7 @@ function startPreVote(state: RaftState): void {
  */
 export function campaign(state: RaftState, options: { leadershipTransfer: boolean }): void {
   assert(canCampaign(state), 'only a voter campaigns');
-  assert(isDiskIdle(state), 'a member with a unit under way does not campaign');
+  assert(isDiskIdle(state), 'a member with a pending WAL write must not campaign');
   const candidate = becomeCandidate(state, options.leadershipTransfer);
   for (const to of peersOf(state.configuration, state.nodeId)) {
     if (isVoter(state.configuration, to)) requestVote(state, candidate, to);

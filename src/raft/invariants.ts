@@ -104,11 +104,16 @@ function checkLeader(now: RaftSnapshot): void {
     checkPeer(
       now,
       sendsAhead || inFlightMessages === 0,
-      'only while replicating is anything sent ahead',
+      'entries are pipelined only in mode replicate',
       peer,
     );
     const isInLog = nextIndex > now.baseIndex;
-    checkPeer(now, isInLog === (mode !== 'snapshot'), 'a snapshot is for what the log lacks', peer);
+    checkPeer(
+      now,
+      isInLog === (mode !== 'snapshot'),
+      'mode is snapshot exactly when nextIndex was truncated',
+      peer,
+    );
   }
 }
 
@@ -138,13 +143,13 @@ function checkChange(before: RaftSnapshot, after: RaftSnapshot): void {
   } else {
     const isVoteFree = !after.isCatchingUp || after.votedFor === undefined;
     check(after, isVoteFree, 'a member that catches up gives no vote in a new term');
-    check(after, after.role !== 'leader', 'nobody leads a term without having been a candidate in it');
+    check(after, after.role !== 'leader', 'a leader was a candidate in its term');
   }
 }
 
 function checkBaseChange(before: RaftSnapshot, after: RaftSnapshot): void {
   check(after, before.isCatchingUp || !after.isCatchingUp, 'a member does not lose its log while it runs');
-  check(after, after.baseIndex >= before.baseIndex, 'what was truncated does not come back');
+  check(after, after.baseIndex >= before.baseIndex, 'baseIndex does not decrease');
   const known = [
     [before.baseIndex, before.baseTerm],
     [before.appliedIndex, before.appliedTerm],
@@ -174,8 +179,9 @@ function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
       checkPeer(after, !isMember(after.raft.configuration, peer), 'no member is forgotten', peer);
       continue;
     }
-    checkPeer(after, now.resetCount >= resetCount, 'what was lost stays lost', peer);
-    if (now.resetCount !== resetCount) checkPeer(after, now.matchIndex === 0, 'starts from nothing', peer);
+    checkPeer(after, now.resetCount >= resetCount, 'resetCount does not decrease', peer);
+    if (now.resetCount !== resetCount)
+      checkPeer(after, now.matchIndex === 0, 'matchIndex is 0 after a reset', peer);
     else checkPeer(after, now.matchIndex >= matchIndex, 'matchIndex does not go back', peer);
   }
   if (after.commitIndex === before.commitIndex) return;
@@ -188,7 +194,7 @@ function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
 
 /** Like `check`, but formats the message only on failure. */
 function checkPeer(now: RaftSnapshot, condition: boolean, rule: string, peer: NodeId): void {
-  if (!condition) check(now, false, `${rule}, as seen of ${peer}`);
+  if (!condition) check(now, false, `${rule}, for peer ${peer}`);
 }
 
 function check(now: RaftSnapshot, condition: boolean, rule: string): void {

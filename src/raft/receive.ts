@@ -183,11 +183,14 @@ function isRemovedPeer({ role }: RaftState, node: NodeId): boolean {
 
 function checkMessage(state: RaftState, message: Message): void {
   if (message.to !== state.nodeId || message.from === state.nodeId) {
-    throw malformed(message, `goes from ${message.from} to ${message.to}, not to ${state.nodeId}`);
+    throw malformed(
+      message,
+      `is addressed from ${message.from} to ${message.to}, but arrived at ${state.nodeId}`,
+    );
   }
   // The bound is absolute. With a bound on the difference, two members whose terms were far apart could never
   // reconverge.
-  if (message.term > termMax) throw malformed(message, `is of a term above ${termMax}, which nobody follows`);
+  if (message.term > termMax) throw malformed(message, `has a term above the limit of ${termMax}`);
   if (message.kind === 'appendEntries') checkEntries(message);
   if (message.kind === 'appendEntries' || message.kind === 'heartbeat') checkLeader(state, message);
   if (state.role.name === 'leader') checkResult(state, state.role, message);
@@ -201,8 +204,10 @@ function checkLeader(state: RaftState, message: AppendEntries | Heartbeat): void
   // This also applies to a higher term: had this member acknowledged anything in that term, it would have
   // persisted the term.
   if (message.kind === 'heartbeat' && message.leaderCommit > state.log.lastIndex) {
-    const end = `the log here ends at ${state.log.lastIndex}, as if the disk were that of an earlier time`;
-    throw malformed(message, `says that entry ${message.leaderCommit} was acknowledged; ${end}`);
+    throw malformed(
+      message,
+      `says that entry ${message.leaderCommit} was acknowledged, but the local log ends at ${state.log.lastIndex}, as if the disk had been rolled back`,
+    );
   }
   if (message.term > state.currentTerm) return;
   const leaderId = leaderIdOf(state);
@@ -220,12 +225,13 @@ function checkEntries(message: AppendEntries): void {
   let term = message.prevLogTerm;
   for (const entry of message.entries) {
     index++;
-    if (entry.index !== index) throw malformed(message, `has entry ${entry.index} where ${index} follows`);
+    if (entry.index !== index)
+      throw malformed(message, `has entry ${entry.index} where ${index} was expected`);
     if (entry.term < term)
       throw malformed(message, `has entry ${index} of term ${entry.term} after term ${term}`);
     term = entry.term;
   }
-  if (term > message.term) throw malformed(message, `has an entry of term ${term}, after its own`);
+  if (term > message.term) throw malformed(message, `has an entry of term ${term}, above its own term`);
 }
 
 /**
@@ -240,6 +246,6 @@ function checkResult(state: RaftState, leader: Leader, message: Message): void {
 }
 
 function malformed(message: Message, what: string): KvorumError {
-  const text = `${message.kind} of ${message.from} in term ${message.term} ${what}; close the link to it`;
+  const text = `${message.kind} from ${message.from} in term ${message.term} ${what}; close the link to it`;
   return new KvorumError('PROTOCOL', text, { details: { from: message.from, kind: message.kind } });
 }

@@ -78,14 +78,20 @@ export class UnitQueue {
    * 0 for a duplicate completion. Throws `AssertionError` for a write that was never issued.
    */
   complete(persisted: Persist, nowMs: number): LogIndex {
-    assert(persisted.sequence <= this.lastSequence, () => `unit ${persisted.sequence} was never put out`);
+    assert(persisted.sequence <= this.lastSequence, () => `WAL write ${persisted.sequence} was never issued`);
     if (this.isPending(persisted)) this.slowestSync.note(nowMs, nowMs - this.underWaySinceMs);
     let coveredIndex = 0;
     for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
       if (first.sequence > persisted.sequence) break;
       if (first.sequence === persisted.sequence) {
-        assert(first.term === persisted.term, () => `unit ${first.sequence} came back with another term`);
-        assert(first.index === persisted.index, () => `unit ${first.sequence} came back with another index`);
+        assert(
+          first.term === persisted.term,
+          () => `WAL write ${first.sequence} completed with a different term`,
+        );
+        assert(
+          first.index === persisted.index,
+          () => `WAL write ${first.sequence} completed with a different index`,
+        );
       }
       this.durable = first.term;
       this.freeMs = nowMs;

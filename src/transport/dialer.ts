@@ -110,7 +110,7 @@ export class Dialer {
     this.attempt = attempt;
     this.timer = setTimeout(() => {
       attempt.terminate();
-      this.settle(attempt, 'no answer in time');
+      this.settle(attempt, 'the connection attempt timed out');
     }, this.limits.dialTimeoutMs);
     let reason = 'closed before it was open';
     let socket: Socket | undefined;
@@ -125,7 +125,8 @@ export class Dialer {
       // A system call error means that the peer is unreachable. Any other error comes from the remote
       // program.
       isRefused = error.code === 'EPROTO' || (error.syscall === undefined && error.code !== 'ECONNRESET');
-      reason = error.code === 'EPROTO' ? 'it does not speak TLS as this node does' : error.message;
+      reason =
+        error.code === 'EPROTO' ? 'the TLS handshake failed; check that both nodes use TLS' : error.message;
     });
     attempt.on('unexpected-response', (_request, response) => {
       const end = (words: string): void => {
@@ -133,7 +134,7 @@ export class Dialer {
         this.settle(attempt, `refused with HTTP status ${response.statusCode}: ${words}`, true);
       };
       response.once('data', (words: Buffer) => end(words.toString('utf8', 0, refusalBytesMax).trim()));
-      response.once('end', () => end('it does not say why'));
+      response.once('end', () => end('no reason given'));
     });
     attempt.once('close', () => this.settle(attempt, reason, isRefused));
     attempt.once('open', () => {

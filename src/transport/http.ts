@@ -103,7 +103,7 @@ async function answerHttp(
       return;
     }
     options.report({ kind: 'httpRequestFailed', path, error: (error as Error).message });
-    answer(text(500, 'failed, see the log of the node'));
+    answer(text(500, 'internal error; see the log of the node'));
   }
 }
 
@@ -155,13 +155,13 @@ function routeOf(routes: HttpRoutes, path: string, method: string): Route {
   const methods = routes[path];
   if (methods === undefined) {
     const paths = Object.keys(routes).join(', ');
-    throw new Refusal(404, `no page ${path.slice(0, shownLengthMax)}; there are ${paths}`);
+    throw new Refusal(404, `${path.slice(0, shownLengthMax)} not found; available paths: ${paths}`);
   }
   const name = method === 'HEAD' ? 'GET' : method;
   const handler = methods[name as HttpMethod];
   if (handler === undefined) {
     const allowed = Object.keys(methods).flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : [each]));
-    throw new Refusal(405, `only ${allowed.join(' and ')} for ${path}`, { allow: allowed.join(', ') });
+    throw new Refusal(405, `${path} allows only ${allowed.join(' and ')}`, { allow: allowed.join(', ') });
   }
   return { method: name as HttpMethod, handler };
 }

@@ -141,12 +141,20 @@ export class Listener {
     // Browsers always send an Origin header. Without this check, any web page could write to a node on the
     // developer's machine.
     if (request.headers.origin !== undefined)
-      return refuseConnection(duplex, 403, 'pages may not connect to a node');
+      return refuseConnection(
+        duplex,
+        403,
+        'web pages may not connect to a node (the request has an Origin header)',
+      );
     const kind = kindOf(pathOf(request));
     if (kind === undefined) return refuseConnection(duplex, 404, 'connect to /client or /raft');
     const proven = this.secure?.provenOf(duplex);
     if (this.secure !== undefined && proven?.as !== kind) {
-      return refuseConnection(duplex, 403, `who comes as a ${proven?.as ?? 'stranger'} is no ${kind}`);
+      return refuseConnection(
+        duplex,
+        403,
+        `this path is for a ${kind}, but the TLS handshake identified ${proven === undefined ? 'no role' : `a ${proven.as}`}`,
+      );
     }
     this.upgrades.handleUpgrade(request, duplex, head, (webSocket) => {
       const socket = duplex as Socket;

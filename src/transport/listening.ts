@@ -35,9 +35,9 @@ function reasonOf(error: NodeJS.ErrnoException): string {
     case 'EADDRINUSE':
       return 'the address is in use; stop the process that uses it or give the node another port';
     case 'EADDRNOTAVAIL':
-      return 'this machine has no such address; give the node one of this machine';
+      return 'this machine has no such address; use one of its own addresses';
     case 'EACCES':
-      return 'not allowed; give the node a port above 1023';
+      return 'permission denied; give the node a port above 1023';
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
       return 'the host name is not known here; check its spelling or give an IP address';

@@ -27,8 +27,7 @@ export interface SecureServerOptions {
 /** First byte of a TLS handshake. HTTP begins with a letter. */
 const handshakeByte = 22;
 const plainWords =
-  'this address speaks TLS, and the request came without it: clients of kvorum need ca, cert and key ' +
-  '(KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY), members tls in their cluster file, others https://';
+  'this address speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key (KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY), members need tls in their cluster file, and other tools need https://';
 
 /**
  * Certificates re-verified per event-loop tick. Each takes half a millisecond, and there may be thousands.

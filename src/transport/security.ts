@@ -29,7 +29,7 @@ export interface Proven {
 
 const protocols = { member: 'kvorum-raft', client: 'http/1.1' } as const satisfies Record<PlaceKind, string>;
 const memberVersion = 'TLSv1.3';
-const notTrusted = 'its authority is not trusted any more';
+const notTrusted = 'its CA is not trusted any more';
 
 export class Security {
   private policy: TlsPolicy;
@@ -72,14 +72,14 @@ export class Security {
   judgeAccepted(socket: TLSSocket): Proven {
     const as = socket.alpnProtocol === protocols.member ? 'member' : 'client';
     const leaf = this.certificateOf(socket);
-    if (socket.isSessionReused()) throw refusalOf(leaf, 'sessions are not resumed');
+    if (socket.isSessionReused()) throw refusalOf(leaf, 'TLS session resumption is not allowed');
     if (leaf === undefined) {
       if (as === 'client' && this.policy.clients === 'none') return { as, identity: undefined };
-      throw refusalOf(leaf, `a ${as === 'member' ? 'node' : 'client'} of this cluster shows one`);
+      throw refusalOf(leaf, `a ${as === 'member' ? 'node' : 'client'} of this cluster must present one`);
     }
     const identity = this.judged(socket, leaf);
     if (as === 'member') checkMember(socket, leaf, identity);
-    else if (identity.kind !== 'user') throw refusalOf(leaf, 'clients come with the certificate of a user');
+    else if (identity.kind !== 'user') throw refusalOf(leaf, 'clients must present a user certificate');
     return { as, identity };
   }
 
@@ -113,12 +113,12 @@ export class Security {
    */
   judgeDialed(socket: TLSSocket, peerId: NodeId): Identity {
     const leaf = this.certificateOf(socket);
-    if (leaf === undefined) throw refusalOf(leaf, `node ${peerId} must show one`);
-    if (socket.isSessionReused()) throw refusalOf(leaf, 'sessions are not resumed');
+    if (leaf === undefined) throw refusalOf(leaf, `node ${peerId} must present one`);
+    if (socket.isSessionReused()) throw refusalOf(leaf, 'TLS session resumption is not allowed');
     const identity = judge(leaf, this.policy.rules, this.validChainOf(leaf));
     checkMember(socket, leaf, identity);
     if (isNameOf(identity.name, peerId)) return identity;
-    throw refusalOf(leaf, `it is that of ${uriOf(identity)}, and node ${peerId} is dialed`);
+    throw refusalOf(leaf, `it identifies ${uriOf(identity)}, but node ${peerId} was dialed`);
   }
 
   /**
@@ -169,11 +169,11 @@ export class Security {
 }
 
 function checkMember(socket: TLSSocket, leaf: X509Certificate, { kind }: Identity): void {
-  if (kind !== 'node') throw refusalOf(leaf, 'members show the certificate of a node');
+  if (kind !== 'node') throw refusalOf(leaf, 'members must present a node certificate');
   const version = socket.getProtocol();
-  if (version !== memberVersion) throw refusalOf(leaf, `members speak ${memberVersion}, not ${version}`);
+  if (version !== memberVersion) throw refusalOf(leaf, `members must use ${memberVersion}, not ${version}`);
   if (socket.alpnProtocol === protocols.member) return;
-  throw refusalOf(leaf, `members speak ${protocols.member}, not ${socket.alpnProtocol}`);
+  throw refusalOf(leaf, `members must use ${protocols.member}, not ${socket.alpnProtocol}`);
 }
 
 /**

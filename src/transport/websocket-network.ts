@@ -181,7 +181,7 @@ export class WebSocketNetwork implements Network {
    * outbound links are replaced one at a time. Requires a network with TLS.
    */
   renew(policy: TlsPolicy): void {
-    const security = defined(this.security, 'the security that is renewed');
+    const security = defined(this.security, 'the TLS policy to renew');
     const isSame = security.replace(policy);
     this.listener.renew();
     let delayMs = 0;
@@ -298,7 +298,8 @@ export class WebSocketNetwork implements Network {
     const cut = cutOf(this.boundedLinks(), bytesMax);
     if (cut === undefined) return;
     const { heldBytes, holders } = cut;
-    for (const link of holders) link.drop('all connections together held too much, and this one most');
+    for (const link of holders)
+      link.drop('the shared buffer limit was exceeded, and this connection was among the largest');
     this.report({ kind: 'buffersFull', heldBytes, bytesMax, closed: holders.length });
   }
 
@@ -342,9 +343,8 @@ function noPlace(reason: NoPlace, limits: TransportLimits, { remoteAddress }: So
   const { clientsMax, addressClientsMax } = limits;
   const message =
     reason === 'full'
-      ? `the node has its limit of ${clientsMax} clients: close some, raise limits.clientsMax or ulimit -n`
-      : `${originOf(remoteAddress).address} has its limit of ${addressClientsMax} clients: raise ` +
-        'limits.addressClientsPercent';
+      ? `the node is at its limit of ${clientsMax} clients: close some, raise limits.clientsMax or ulimit -n`
+      : `${originOf(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`;
   const details = { clientsMax, addressClientsMax, isFull: reason === 'full' };
   return new KvorumError('OVERLOADED', message, { details });
 }

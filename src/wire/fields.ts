@@ -102,7 +102,7 @@ export const clusterIdOrEmpty: Field<string> = {
 export function word<W extends string>(numbers: Readonly<Record<W, number>>): Field<W> {
   const words = wordsByNumber(numbers);
   const isDense = words.length === Object.keys(numbers).length && !words.includes(undefined as never);
-  assert(isDense, `the numbers of words must be 0, 1, 2 and so on: ${Object.keys(numbers).join(', ')}`);
+  assert(isDense, `the codes of an enum must be 0, 1, 2 and so on: ${Object.keys(numbers).join(', ')}`);
   return {
     write: (name) => numbers[name],
     read: (frame, position, name) => words[uintAt(frame, position, name, words.length - 1)] as W,

@@ -206,7 +206,7 @@ export function frameCodec<T extends Kinded>(table: FrameTable<T>): FrameCodec<T
   const byNumber: (Frame<T> | undefined)[] = [];
   for (const declared of Object.values(byKind)) {
     const other = byNumber[declared.number];
-    assert(other === undefined, `${declared.kind} and ${other?.kind} have one number`);
+    assert(other === undefined, `${declared.kind} and ${other?.kind} have the same frame number`);
     byNumber[declared.number] = declared;
   }
   return {

@@ -31,7 +31,7 @@ export function scan(bytes: Uint8Array): void {
       left = openArrays[depth] as number;
     }
     left--;
-    if (offset >= end) refuse('the end, where a value should begin', offset);
+    if (offset >= end) refuse('unexpected end of input before a value', offset);
     if (++elements > wireLimits.elementsMax) refuse(`more than ${wireLimits.elementsMax} values`, offset);
     const token = bytes[offset] as number;
     if (token < 0x80 || token >= 0xe0) {
@@ -110,17 +110,17 @@ function scalarBytes(bytes: Uint8Array, token: number, offset: number, end: numb
 }
 
 function uint8(bytes: Uint8Array, offset: number, end: number): number {
-  if (offset >= end) refuse('the end inside a length', offset);
+  if (offset >= end) refuse('unexpected end of input inside a length', offset);
   return bytes[offset] as number;
 }
 
 function uint16(bytes: Uint8Array, offset: number, end: number): number {
-  if (offset + 2 > end) refuse('the end inside a length', offset);
+  if (offset + 2 > end) refuse('unexpected end of input inside a length', offset);
   return ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number);
 }
 
 function uint32(bytes: Uint8Array, offset: number, end: number): number {
-  if (offset + 4 > end) refuse('the end inside a length', offset);
+  if (offset + 4 > end) refuse('unexpected end of input inside a length', offset);
   return uint16(bytes, offset, end) * 0x1_0000 + uint16(bytes, offset + 2, end);
 }
 

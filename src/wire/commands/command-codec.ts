@@ -87,7 +87,7 @@ const leaderCodecs: {
     number: 3,
     size: 1,
     write: (into, { level }) => void into.writeUInt8(level, 1),
-    check: (bytes, at) => (bytes[at] === 0 ? malformed('the level that it raises to is 0') : undefined),
+    check: (bytes, at) => (bytes[at] === 0 ? malformed('the target format level is 0') : undefined),
     read: (bytes, at) => ({ kind: 'raiseFormat', level: bytes[at] as number }),
   },
   // u64 revision

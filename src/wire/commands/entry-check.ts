@@ -22,18 +22,18 @@ export function checkEntryPayload(payload: Uint8Array, software: Software): void
   const level = buffer[0] as number;
   if (level === 0) malformed('the format level is 0', 0);
   checkKnownLevel(level, software, 'the entry is of');
-  if (!isTime(buffer.readDoubleLE(1))) malformed('the cluster time is none', 1);
-  if (!isTime(buffer.readDoubleLE(9))) malformed('the wall time is none', 9);
+  if (!isTime(buffer.readDoubleLE(1))) malformed('the cluster time is invalid', 1);
+  if (!isTime(buffer.readDoubleLE(9))) malformed('the wall time is invalid', 9);
   const count = buffer.readUInt32LE(17);
   if (count > entryLimits.commandsMax) malformed(`${count} commands are over the limit`, 17);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
     const stampAt = offset + commandHeaderBytes;
-    if (stampAt > length) malformed(`the end comes before command ${i}`, offset);
+    if (stampAt > length) malformed(`it is truncated before command ${i}`, offset);
     const bytes = buffer.readUInt32LE(offset);
     const start = stampAt + (buffer[offset + 4] as number);
     if (bytes > commandBytesMax) malformed(`command ${i} has ${bytes} bytes, over the limit`, offset);
-    if (start + bytes > length) malformed(`the end comes inside command ${i}`, offset);
+    if (start + bytes > length) malformed(`it is truncated inside command ${i}`, offset);
     checkLevelled(buffer, start, start + bytes, level, software);
     if (start > stampAt) checkStampAt(buffer, stampAt, start, level, software);
     offset = start + bytes;
@@ -61,7 +61,7 @@ function checkLevelled(
   }
   // The target level must equal the entry's, or `apply` would move to a level that was not checked here.
   if (kind === 'raiseFormat' && raisedLevelAt(payload, start) !== entryLevel) {
-    malformed('raiseFormat names another level than its entry', start);
+    malformed('raiseFormat and its entry have different format levels', start);
   }
 }
 

@@ -107,7 +107,8 @@ function bytesOfStamps(principals: readonly (PrincipalName | undefined)[]): numb
   let sum = 0;
   for (const principal of principals) {
     const bytes = stampBytes(principal);
-    if (bytes === 1 || bytes > stampBytesMax) assert(false, `a stamp of ${bytes} bytes is over its limits`);
+    if (bytes === 1 || bytes > stampBytesMax)
+      assert(false, `a principal tag of ${bytes} bytes is outside its limits`);
     sum += bytes;
   }
   return sum;
@@ -132,10 +133,10 @@ export function decodeEntryPayload(
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
     if (offset + commandHeaderBytes > buffer.length)
-      throw corrupt(`the end comes before command ${i}`, offset);
+      throw corrupt(`it is truncated before command ${i}`, offset);
     const start = offset + commandHeaderBytes + (buffer[offset + 4] as number);
     const end = start + buffer.readUInt32LE(offset);
-    if (end > buffer.length) throw corrupt(`the end comes inside command ${i}`, offset);
+    if (end > buffer.length) throw corrupt(`it is truncated inside command ${i}`, offset);
     try {
       commands.push(readLoggedCommand(buffer, offset, start, end, software));
     } catch (error) {
@@ -201,7 +202,7 @@ function readFormation(payload: Uint8Array): Formation {
   const seen = new Set<NodeId>();
   for (let i = 0; i < list.length; i += 3) {
     const nodeId = nodeIdAt(list, i, 'member, nodeId');
-    if (seen.has(nodeId)) throw corruptFormation(`member ${nodeId} is there twice`);
+    if (seen.has(nodeId)) throw corruptFormation(`member ${nodeId} is listed twice`);
     seen.add(nodeId);
     const instanceId = hexAt(list, i + 1, 'member, instanceId', 32);
     members.push({
@@ -242,18 +243,22 @@ export function isTime(value: number): boolean {
 }
 
 function corrupt(what: string, offset: number, cause?: Error): KvorumError {
-  return new KvorumError('CORRUPT', `damaged log entry: ${what} (byte ${offset} of its payload)`, {
+  return new KvorumError('CORRUPT', `corrupt log entry: ${what} (byte ${offset} of its payload)`, {
     details: { offset },
     cause,
   });
 }
 
 function corruptFormation(what: string, cause?: Error): KvorumError {
-  return new KvorumError('CORRUPT', `damaged formation of the cluster: ${what}`, { cause });
+  return new KvorumError('CORRUPT', `corrupt cluster bootstrap record: ${what}`, { cause });
 }
 
 function unknownVersion(version: number): KvorumError {
   const known = formationFormatVersions.restored;
-  const advice = version > known ? 'it was written by a newer kvorum; upgrade this node' : 'it is damaged';
-  return new KvorumError('CORRUPT', `formation of format version ${version}, known is ${known}: ${advice}`);
+  return new KvorumError(
+    'CORRUPT',
+    version > known
+      ? `the cluster bootstrap record has format version ${version}, but this node supports up to ${known}: it was written by a newer kvorum; upgrade this node`
+      : `the cluster bootstrap record has the invalid format version ${version} (the latest is ${known}): it is corrupt`,
+  );
 }

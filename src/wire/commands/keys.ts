@@ -108,13 +108,13 @@ export const keyCodecs: {
       writeByteString(into, writeByteString(into, at + 4, start), end);
     },
     check: (bytes, at, end, flags) => {
-      if (flags > hasEnd) malformed(`a deleteRange has no flags ${flags}`);
+      if (flags > hasEnd) malformed(`a deleteRange has invalid flags ${flags}`);
       checkRoom(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
       checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
       checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-      if (flags === 0 && endBytes > 0) malformed('a range without an end has one');
+      if (flags === 0 && endBytes > 0) malformed('a range has an end key but no end flag');
       checkRoom(at, 4 + startBytes + endBytes, end);
       return at + 4 + startBytes + endBytes;
     },
@@ -151,7 +151,7 @@ function writeCondition(into: Buffer, at: number, condition: Condition | undefin
 function checkCondition(bytes: Buffer, at: number, end: number, flags: number): number {
   if (flags === 0) return at;
   if (flags !== hasCondition) {
-    throw new KvorumError('INVALID_ARGUMENT', 'the condition is not one that this version knows');
+    throw new KvorumError('INVALID_ARGUMENT', 'the condition is not supported by this version');
   }
   checkRoom(at, uintBytes, end);
   checkUint(bytes, at, 'the revision of a condition');

@@ -61,7 +61,7 @@ export const uintBytes = 8;
 const highMax = 0x1f_ffff;
 
 export function writeUint(into: Buffer, at: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, 'a number of a command is no integer 0 .. 2^53-1');
+  assert(Number.isSafeInteger(value) && value >= 0, 'a number of a command is not an integer 0 .. 2^53-1');
   writeLittleWord(into, at, value | 0);
   writeLittleWord(into, at + 4, Math.floor(value / 0x1_0000_0000));
 }
@@ -72,7 +72,7 @@ export function readUint(bytes: Buffer, at: number): number {
 }
 
 export function writeUint32(into: Buffer, at: number, value: number): void {
-  assert(value >>> 0 === value, 'a number of a command is no integer 0 .. 2^32-1');
+  assert(value >>> 0 === value, 'a number of a command is not an integer 0 .. 2^32-1');
   writeLittleWord(into, at, value);
 }
 

@@ -27,7 +27,7 @@ export const leaseCodecs: {
       writeUint(into, at + uintBytes, ttlMs);
     },
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a grantLease has no flags ${flags}`);
+      if (flags !== 0) malformed(`a grantLease has invalid flags ${flags}`);
       checkRoom(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');
@@ -49,12 +49,11 @@ export const leaseCodecs: {
       for (const [i, id] of leaseIds.entries()) writeUint(into, at + 2 + i * uintBytes, id);
     },
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a keepLeases has no flags ${flags}`);
+      if (flags !== 0) malformed(`a keepLeases has invalid flags ${flags}`);
       checkRoom(at, 2, end);
       const count = bytes.readUInt16LE(at);
       const { keptLeasesMax } = kvLimits;
-      if (count > keptLeasesMax)
-        malformed(`${count} leases are kept at once, at most ${keptLeasesMax} may be`);
+      if (count > keptLeasesMax) malformed(`it renews ${count} leases, over the limit of ${keptLeasesMax}`);
       checkRoom(at, 2 + count * uintBytes, end);
       for (let i = 0; i < count; i++) checkUint(bytes, at + 2 + i * uintBytes, 'leaseId', 1);
       return at + 2 + count * uintBytes;
@@ -72,7 +71,7 @@ export const leaseCodecs: {
     size: () => uintBytes,
     write: (into, at, { leaseId }) => writeUint(into, at, leaseId),
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a revokeLease has no flags ${flags}`);
+      if (flags !== 0) malformed(`a revokeLease has invalid flags ${flags}`);
       checkRoom(at, uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       return at + uintBytes;

@@ -78,7 +78,7 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
     const positions = unpackArray(payload);
     const version = uintAt(positions, 0, 'version');
     if (version !== membersFormatVersion) {
-      throw corrupt(`it has format version ${version}, known is ${membersFormatVersion}`);
+      throw corrupt(`it has format version ${version}, but this node supports ${membersFormatVersion}`);
     }
     checkArity(positions, width, 'members');
     const found = {
@@ -137,12 +137,12 @@ export function retire(before: readonly NodeId[], gone: readonly NodeId[]): Node
 
 function checkMembers({ members: all }: ClusterMembers): void {
   const ids = new Set(all.map((member) => member.nodeId));
-  if (ids.size < all.length) throw corrupt('a member is there twice');
-  if (!all.some(({ role }) => role === 'voter' || role === 'joining')) throw corrupt('nobody votes');
+  if (ids.size < all.length) throw corrupt('a member is listed twice');
+  if (!all.some(({ role }) => role === 'voter' || role === 'joining')) throw corrupt('it has no voters');
   const votedBefore = all.some(({ role }) => role === 'voter' || role === 'leaving');
-  if (!votedBefore) throw corrupt('nobody voted before');
+  if (!votedBefore) throw corrupt('its outgoing configuration has no voters');
 }
 
 function corrupt(what: string, cause?: Error): KvorumError {
-  return new KvorumError('CORRUPT', `damaged entry about the members: ${what}`, { cause });
+  return new KvorumError('CORRUPT', `corrupt membership entry: ${what}`, { cause });
 }

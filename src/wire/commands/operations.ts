@@ -19,7 +19,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     size: () => 0,
     write: () => undefined,
     check: (_bytes, at, _end, flags) =>
-      flags === 0 ? at : malformed(`a closeSession has no flags ${flags}`),
+      flags === 0 ? at : malformed(`a closeSession has invalid flags ${flags}`),
     read: () => ({ kind: 'closeSession' }),
   },
   transaction: transactionCodec,
@@ -30,7 +30,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     size: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a compact has no flags ${flags}`);
+      if (flags !== 0) malformed(`a compact has invalid flags ${flags}`);
       checkRoom(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       return at + uintBytes;
@@ -44,7 +44,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     size: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a raiseRevision has no flags ${flags}`);
+      if (flags !== 0) malformed(`a raiseRevision has invalid flags ${flags}`);
       checkRoom(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       checkRaisedRevision(readUint(bytes, at));

@@ -38,11 +38,11 @@ export function checkStamp(
   { commandLevels }: Pick<Software, 'commandLevels'>,
 ): void {
   const needed = commandLevels.principal;
-  if (level < needed) malformed(`it has a stamp, which belongs to format level ${needed}`);
-  if (bytes[at] !== principalKind) malformed(`its stamp is of the unknown kind ${bytes[at]}`);
-  if (end - at === 1) malformed('its stamp names nobody');
-  if (end - at > stampBytesMax) malformed(`its stamp has ${end - at} bytes, over the limit`);
-  if (!isOfClient(bytes, end)) malformed('it has a stamp, which only commands of clients have');
+  if (level < needed) malformed(`it has a principal tag, which needs format level ${needed}`);
+  if (bytes[at] !== principalKind) malformed(`its principal tag has the unknown kind ${bytes[at]}`);
+  if (end - at === 1) malformed('its principal tag has an empty name');
+  if (end - at > stampBytesMax) malformed(`its principal tag has ${end - at} bytes, over the limit`);
+  if (!isOfClient(bytes, end)) malformed('it has a principal tag, which only client commands may have');
 }
 
 /** Reads a tag that passed `checkStamp`. */

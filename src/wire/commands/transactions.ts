@@ -102,7 +102,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
       writeByteString(into, at + 2, key);
     },
     check: (bytes, at, end, flags) => {
-      if (flags !== 0) malformed(`a get has no flags ${flags}`);
+      if (flags !== 0) malformed(`a get has invalid flags ${flags}`);
       checkRoom(at, 2, end);
       const keyBytes = bytes.readUInt16LE(at);
       checkKey(keyBytes);
@@ -121,7 +121,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
       writeSpan(into, at + uintBytes, start, end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (hasEnd | reverseFlag | keysOnlyFlag)) malformed(`a range has no flags ${flags}`);
+      if (flags > (hasEnd | reverseFlag | keysOnlyFlag)) malformed(`a range has invalid flags ${flags}`);
       countRange(found);
       checkRoom(at, uintBytes, end);
       checkUint(bytes, at, 'limit', 1);
@@ -141,7 +141,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     size: ({ key, operand }) => pairBytes(key, operand),
     write: (into, at, { key, operand }) => writePair(into, at, key, operand),
     check: (bytes, at, end, flags) => {
-      if (mutations[flags] === undefined) malformed(`a mutate has no flags ${flags}`);
+      if (mutations[flags] === undefined) malformed(`a mutate has invalid flags ${flags}`);
       return checkPair(bytes, at, end, 1, kvLimits.keyBytesMax);
     },
     read: (bytes, at, flags) => {
@@ -158,7 +158,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
       if (leaseId !== undefined) writeUint(into, at + pairBytes(prefix, value), leaseId);
     },
     check: (bytes, at, end, flags, found) => {
-      if ((flags & ~hasLease) !== 0) malformed(`a putStamped has no flags ${flags}`);
+      if ((flags & ~hasLease) !== 0) malformed(`a putStamped has invalid flags ${flags}`);
       const next = checkPair(bytes, at, end, 0, kvLimits.keyBytesMax - kvLimits.stampBytes);
       return checkLease(bytes, next, end, flags, found);
     },
@@ -246,9 +246,9 @@ function checkTransaction(
   depth: number,
 ): number {
   const { transactionOperationsMax, transactionsMax, transactionDepthMax } = kvLimits;
-  if (flags !== 0) malformed(`a transaction has no flags ${flags}`);
+  if (flags !== 0) malformed(`a transaction has invalid flags ${flags}`);
   checkCount('transactions', ++found.transactions, transactionsMax);
-  checkCount('transactions within each other', depth, transactionDepthMax);
+  checkCount('levels of nesting', depth, transactionDepthMax);
   checkRoom(at, countsBytes, end);
   const compares = bytes.readUInt16LE(at);
   const steps = bytes.readUInt16LE(at + 2) + bytes.readUInt16LE(at + 4);
@@ -329,7 +329,7 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: Findings): 
   const isSpan = (flags & ofSpan) !== 0;
   const isKnown = flags <= (relationMask | ofSpan | ofSpanWithEnd) && (isSpan || flags < ofSpanWithEnd);
   if (!isKnown || (kind === 'unchanged' && (!isSpan || (flags & relationMask) !== 0))) {
-    malformed(`a compare of ${kind} has no flags ${flags}`);
+    malformed(`a compare of ${kind} has invalid flags ${flags}`);
   }
   if (isSpan) countRange(found);
   const operandAt = checkSpan(bytes, at + headerBytes, end, (flags & ofSpanWithEnd) !== 0);
@@ -407,7 +407,7 @@ function checkSpan(bytes: Buffer, at: number, end: number, withEnd: boolean): nu
   const endBytes = bytes.readUInt16LE(at + 2);
   checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
   checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-  if (!withEnd && endBytes > 0) malformed('a range without an end has one');
+  if (!withEnd && endBytes > 0) malformed('a range has an end key but no end flag');
   checkRoom(at, 4 + startBytes + endBytes, end);
   return at + 4 + startBytes + endBytes;
 }
@@ -435,6 +435,6 @@ function countRange(found: Findings): void {
 
 function checkCount(what: string, count: number, max: number): void {
   if (count <= max) return;
-  const message = `the transaction has ${count} ${what}, over the limit of ${max}; do it in parts`;
+  const message = `the transaction has ${count} ${what}, over the limit of ${max}; split it into smaller transactions`;
   throw new KvorumError('TOO_LARGE', message, { details: { count, max } });
 }

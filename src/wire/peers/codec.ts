@@ -42,10 +42,12 @@ export function decodePeerFrames(bytes: Uint8Array): PeerFrame[] {
  */
 export function decodeGreeting(bytes: Uint8Array): GreetingFrame[] {
   if (bytes.length > greetingBytesMax) {
-    const fact = `${bytes.length} bytes came before the other side proved who it is`;
-    throw new KvorumError('PROTOCOL', `${fact}; a greeting has at most ${greetingBytesMax}`);
+    throw new KvorumError(
+      'PROTOCOL',
+      `an unauthenticated peer sent ${bytes.length} bytes; a handshake message may have at most ${greetingBytesMax}`,
+    );
   }
-  return decodeFrames(bytes, 'greeting', (positions) => greetingCodec.decode(positions));
+  return decodeFrames(bytes, 'handshake', (positions) => greetingCodec.decode(positions));
 }
 
 function toWire(frame: PeerFrame): WireFrame {
