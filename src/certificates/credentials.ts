@@ -202,7 +202,7 @@ function checkTimes(certificate: X509Certificate, source: string, time: Time): v
   const who = `${source} (${oneLine(subject)})`;
   if (expiryMsOf(certificate) < time.nowMs) {
     const advice = isAuthority(certificate) ? '' : ': renew it (kvorum cert renew)';
-    throw new KvorumError('CONFIG', `${who} expired on ${validTo}${advice}`);
+    throw new KvorumError('CONFIG', `${who} has expired (it was valid until ${validTo})${advice}`);
   }
   throw new KvorumError(
     'CONFIG',

@@ -131,15 +131,20 @@ describe('whom a certificate speaks for', () => {
       ['db2.shop', 'node/n2'],
     ]);
     expect(judge(foreign(['DB1.shop']), { ...rules, names })).toEqual(node);
-    expect(() => judge(foreign(['db1.shop', 'db2.shop']), { ...rules, names })).toThrow('stand for several');
+    expect(() => judge(foreign(['db1.shop', 'db2.shop']), { ...rules, names })).toThrow(
+      'map to several identities',
+    );
     expect(() => judge(foreign(['db3.shop']), { ...rules, names })).toThrow(
-      'nobody knows for whom it speaks',
+      'has no kvorum:// URI to identify it',
     );
   });
 
   test.each<[string, () => [X509Certificate, IdentityRules]]>([
-    ['of the cluster warehouse', () => [leafOf({ ...node, cluster: 'warehouse' }).certificate, rules]],
-    ['that of an authority', () => [authority.certificate, rules]],
+    [
+      'belongs to the cluster warehouse',
+      () => [leafOf({ ...node, cluster: 'warehouse' }).certificate, rules],
+    ],
+    ['it is a CA certificate', () => [authority.certificate, rules]],
     [
       'its fingerprint is denied',
       () => {
@@ -159,7 +164,7 @@ describe('whom a certificate speaks for', () => {
       () => [leafOf(node).certificate, { ...rules, denied: new Set([uriOf(node)]) }],
     ],
     [
-      'a key of 1024 bits is weaker than 2048',
+      'a key of 1024 bits is below the minimum of 2048',
       () => {
         const { privateKey: key } = generateKeyPairSync('rsa', { modulusLength: 1_024 });
         return [leafOf(node, { key }).certificate, rules];
@@ -173,7 +178,7 @@ describe('whom a certificate speaks for', () => {
       },
     ],
     [
-      'it has 2 URIs of kvorum://',
+      'it has 2 kvorum:// URIs',
       () => {
         const { certificate } = leafOf(node, { hosts: ['kvorum://shop/node/n2'] });
         const bytes = Buffer.from(certificate.raw);
@@ -184,7 +189,7 @@ describe('whom a certificate speaks for', () => {
     ],
   ])('is refused: %s', (reason, make) => {
     const [certificate, given] = make();
-    const words = /; the certificate is that of .*, issued by .*, valid until .* GMT$/;
+    const words = /; certificate: .*, issued by .*, valid until .* GMT$/;
     expect(() => judge(certificate, given)).toThrow(words);
     expect(() => judge(certificate, given)).toThrow(reason);
   });
@@ -234,15 +239,15 @@ describe('what a node or a client proves itself with', () => {
       'node.key is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE',
       { ca, certificate, key: locked },
     ],
-    ['node.key has another passphrase', { ca, certificate, key: locked, passphrase: 'y' }],
-    ['node.crt is of no use without its key', { ca, certificate }],
+    ['node.key cannot be decrypted: wrong passphrase', { ca, certificate, key: locked, passphrase: 'y' }],
+    ['node.crt cannot be used without its key', { ca, certificate }],
     ['ca.crt has no certificate in PEM', { ca: { ...ca, text: 'hello' } }],
     ['ca.crt is a key', { ca: { ...ca, text: key.text } }],
     ['node.crt has a certificate that may not sign others', { ca: certificate }],
-    ['make another one (kvorum cert renew)', { ca, certificate: { ...certificate, text: ended.pem }, key }],
-    ['is valid from', { ca, certificate: { ...certificate, text: future.pem }, key }],
+    ['renew it (kvorum cert renew)', { ca, certificate: { ...certificate, text: ended.pem }, key }],
+    ['is not valid until', { ca, certificate: { ...certificate, text: future.pem }, key }],
     [
-      'was not issued by an authority of ca.crt, but by O=kvorum shop, CN=authority, another one of the same',
+      'was not issued by a CA in ca.crt, but by O=kvorum shop, CN=authority, another one of the same',
       { ca, certificate: { ...certificate, text: strange.pem }, key },
     ],
   ])('is refused: %s', (reason, texts) => {
@@ -266,9 +271,9 @@ test('bytes that are no certificate are read no further than they go', () => {
   const bytes = Buffer.from(leafOf(node).certificate.raw);
   for (let length = 0; length < bytes.length; length++) {
     const cut = bytes.subarray(0, length);
-    if (length > 0) expect(() => elementsOf(cut)).toThrow('beyond its end');
+    if (length > 0) expect(() => elementsOf(cut)).toThrow('a field is truncated');
   }
-  expect(() => elementsOf(Buffer.of(0x30, 0x80))).toThrow('beyond its end');
+  expect(() => elementsOf(Buffer.of(0x30, 0x80))).toThrow('a field is truncated');
   expect(Buffer.from(objectId('1.2.840.113549.1.1.11')).toString('hex')).toBe('06092a864886f70d01010b');
 });
 

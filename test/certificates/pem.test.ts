@@ -68,9 +68,9 @@ test.each<[string, string | Uint8Array]>([
   ['has no END line', bundle.slice(0, -60)],
   ['in line 1 has no END line', first.pem.slice(0, 100) + second.pem],
   ['has no BEGIN line', bundle.slice(60)],
-  ['line 1 is a damaged BEGIN or END line', first.pem.replaceAll('-----', '—–') + second.pem],
+  ['line 1 is a malformed BEGIN or END line', first.pem.replaceAll('-----', '—–') + second.pem],
   ['begins in line 1 is not valid base64', bundle.replace('\nMII', '\n> MII')],
-  ['the one in line 1 is damaged', bundle.replace(/\nMII.*/, '')],
+  ['the one in line 1 is corrupt', bundle.replace(/\nMII.*/, '')],
 ])('the error for an unusable file says: %s', (cause, content) => {
   expect(() => subjectsIn(content)).toThrow(cause);
 });

@@ -205,7 +205,7 @@ describe('nodes and users', () => {
     ['{"members":[{"id":"n1","address":"a"}]}', 'members.0.address must be host:port'],
     ['{"members":[{}]}', 'members.0.id is missing: it must be a string'],
     ['{', 'cluster.json is not JSON'],
-    [Buffer.of(0x61, 0xff), 'cluster.json is not text in UTF-8'],
+    [Buffer.of(0x61, 0xff), 'cluster.json is not valid UTF-8 text'],
   ])('are refused with the cluster file %s', async (content, words) => {
     writeFileSync('cluster.json', content);
     await expectRefusal(words, 'node', 'n2', '--cluster', 'cluster.json');
@@ -276,7 +276,7 @@ describe('where the authority is elsewhere', () => {
       const key = createPrivateKey(readFileSync('far/certs/node-n1.key'));
       return requestOf({ identity: { cluster: 'shop', kind: 'node', name: 'n1', ...identity }, hosts }, key);
     };
-    const changed = 'was changed since it was made';
+    const changed = 'has an invalid signature';
     await refuse(request.replace('node/n1', 'node/n2'), changed, 'far/certs/node-n2.request');
     await refuse(request.replace('localhost', 'evil'), changed);
     await refuse(
@@ -285,12 +285,12 @@ describe('where the authority is elsewhere', () => {
     );
     await refuse(
       request.replace('request 1', 'request 2'),
-      'is no request for a certificate, or one of another',
+      'is not a certificate request, or has an unsupported format',
     );
     await refuse(asks({ name: 'n2' }), 'requests a certificate for kvorum://shop/node/n2: to sign it');
     await refuse(asks({ kind: 'user' }), 'requests a certificate for kvorum://shop/user/n1: to sign it');
     await refuse(asks({ cluster: 'x' }), 'belongs to a different cluster than the CA, which belongs to shop');
-    await refuse(asks({}, ['a:1']), 'asks for a:1, which is no host');
+    await refuse(asks({}, ['a:1']), 'asks for a:1, which is not a valid host');
     await refuse(asks({ kind: 'user' }, ['a']), 'asks for hosts', 'far/certs/user-n1.request');
     // An editor or a mail program may do this much.
     writeFileSync(path, request.replaceAll('\n', '\r\n'));
@@ -323,7 +323,7 @@ describe('where the authority is elsewhere', () => {
     const { privateKey: key } = generateKeyPairSync('rsa', { modulusLength: 1_024 });
     const identity = { cluster: 'shop', kind: 'user', name: 'ann' } as const;
     writeFileSync('user-ann.request', requestOf({ identity, hosts: [] }, key));
-    await expectRefusal('a key of 1024 bits is weaker than 2048', 'sign', 'user-ann.request');
+    await expectRefusal('a key of 1024 bits is below the minimum of 2048', 'sign', 'user-ann.request');
     const { privateKey } = generateKeyPairSync('ed25519');
     writeFileSync('user-ann.request', requestOf({ identity, hosts: [] }, privateKey));
     await cert('sign', 'user-ann.request');

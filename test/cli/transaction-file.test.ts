@@ -96,7 +96,7 @@ describe('the encoding', () => {
 
   test('must not be Windows-1252', () => {
     expect(() => parseTransaction(Buffer.from(text, 'latin1'), 'txn.yaml')).toThrow(
-      'txn.yaml is not text in UTF-8',
+      'txn.yaml is not valid UTF-8 text',
     );
   });
 });

@@ -90,19 +90,23 @@ describe('a client with a certificate of the cluster', () => {
   test.each<[string, RegExp, () => ServerTls]>([
     [
       'a node of another cluster',
-      /it is of the cluster wares, and this is shop;/,
+      /it belongs to the cluster wares, not shop;/,
       () => {
         return issued(shop, 'node/n1', { cluster: 'wares', hosts: ['127.0.0.1'] });
       },
     ],
     [
       'a node of an authority that is not trusted',
-      /its authority is not trusted here/,
+      /its CA is not trusted here/,
       () => {
         return issued(stranger, 'node/n1');
       },
     ],
-    ['another user', /it is not meant for this side of a connection;/, () => issued(shop, 'user/stock')],
+    [
+      'another user',
+      /its key usage does not allow this side of a connection;/,
+      () => issued(shop, 'user/stock'),
+    ],
     ['a certificate that has expired', /it has expired/, () => issued(shop, 'node/n1', { during: expired })],
     ['one that is not valid yet', /not valid yet/, () => issued(shop, 'node/n1', { during: early })],
   ])('refuses %s before it says a word', async (_what, words, shown) => {
@@ -110,7 +114,7 @@ describe('a client with a certificate of the cluster', () => {
       const { endpoint, heard } = await startListener({ ...shown(), maxVersion });
       const reason = await reasonOf(endpoint, { tls: user });
       expect(reason).toMatch(
-        /; the certificate is that of .*(node n1|user stock), issued by .*authority, valid until .* GMT$/,
+        /; certificate: .*(node n1|user stock), issued by .*authority, valid until .* GMT$/,
       );
       expect(reason).toMatch(words);
       expect(heard).toEqual([]);
@@ -122,9 +126,7 @@ describe('a client with a certificate of the cluster', () => {
     for (const tls of [user, () => user]) {
       expect(await errorOf(connect({ endpoints: [endpoint], tls, timeoutMs: 5_000 }))).toMatchObject({
         code: 'UNAVAILABLE',
-        message: expect.stringMatching(
-          /^no endpoint is a node that .*authority is not trusted here/,
-        ) as string,
+        message: expect.stringMatching(/^no endpoint is a node that .*CA is not trusted here/) as string,
       });
     }
     const good = await startServer(node);
@@ -172,11 +174,11 @@ describe('a client without one', () => {
     ],
     [
       'a user called localhost',
-      /it is a user’s/,
+      /a user certificate must not be usable by a server/,
       { ...tls, servername: 'localhost' },
       () => foreignLeaf('user/stock', shop),
     ],
-    ['an authority that Node does not know', /its authority is not trusted here/, {}, () => local],
+    ['an authority that Node does not know', /its CA is not trusted here/, {}, () => local],
   ])('refuses %s', async (_what, words, given, shown) => {
     const { endpoint, heard } = await startListener(shown());
     expect(await reasonOf(endpoint, { tls: given })).toMatch(words);
@@ -185,7 +187,7 @@ describe('a client without one', () => {
 
   test('asks the authorities of Node about wss://', async () => {
     const { endpoint, heard } = await startListener(local);
-    expect(await reasonOf(`wss://${endpoint}`)).toMatch(/its authority is not trusted here/);
+    expect(await reasonOf(`wss://${endpoint}`)).toMatch(/its CA is not trusted here/);
     expect(heard).toEqual([]);
   });
 });
@@ -295,7 +297,7 @@ describe('certificates and keys', () => {
     ['bytes that are no PEM', /^tls.ca has no certificate/, () => ({ ca: Buffer.from([1, 2]) })],
     [
       'a certificate without its key',
-      /^tls.cert is of no use without its key/,
+      /^tls.cert cannot be used without its key/,
       () => ({ ca: shop.pem, cert }),
     ],
     ['one without its authority', /^tls.cert is of no use without the authority/, () => ({ cert, key })],

@@ -128,7 +128,7 @@ describe('kvorum backup save', () => {
       const { code, stderr } = await kvorum(['backup', 'verify', name], { cwd });
       expect([code, stderr]).toEqual([
         1,
-        expect.stringContaining(`${name}: the backup is damaged`) as string,
+        expect.stringContaining(`${name}: the backup is corrupt`) as string,
       ]);
     }
     // Of several the whole ones are told all the same; at a glance the others look whole.

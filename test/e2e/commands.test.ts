@@ -63,7 +63,7 @@ describe('a cluster with TLS', () => {
     const strange = { KVORUM_CERT: other.cert, KVORUM_CERT_KEY: other.key };
     const refused = await runUntilHeard(['get', 'k', ...flags, '--timeout', '3s'], { environment: strange });
     expect(refused).toMatchObject({ code: 5, stdout: '' });
-    expect(refused.stderr).toContain('it is of the cluster shop, and this is wares');
+    expect(refused.stderr).toContain('it belongs to the cluster shop, not wares');
   });
 
   test('says nothing of what is in a key that cannot be used', async () => {

@@ -115,7 +115,7 @@ describeWithProgram('bun', 'a client on Bun', (bun) => {
     expect(stdout.trim().split('\n')).toEqual([
       'written',
       'written',
-      expect.stringContaining('its authority is not trusted here'),
+      expect.stringContaining('its CA is not trusted here'),
       expect.stringContaining('and not for other.example'),
     ]);
   });

@@ -265,7 +265,7 @@ describe('terms', () => {
       refusal: undefined,
     } as const;
     const lift = (term: number) => cluster.step('n2', { kind: 'message', message: { ...message, term } });
-    expect(() => lift(termMax + 1)).toThrow(/which nobody follows/);
+    expect(() => lift(termMax + 1)).toThrow(/has a term above the limit/);
     expect(cluster.raft('n2').currentTerm).toBe(1);
     lift(termMax);
     expect(cluster.raft('n2').currentTerm).toBe(termMax);

@@ -104,9 +104,9 @@ describe('AppendEntries at the follower', () => {
   });
 
   it.each<[string, Partial<AppendEntries>, RegExp]>([
-    ['entries that leave a gap', { entries: entriesFrom(4, [5]) }, /has entry 4 where 3 follows/],
+    ['entries that leave a gap', { entries: entriesFrom(4, [5]) }, /has entry 4 where 3 was expected/],
     ['terms that go back', { entries: entriesFrom(3, [4, 3]) }, /entry 4 of term 3 after term 4/],
-    ['an entry of a later term than its own', { entries: entriesFrom(3, [9]) }, /term 9, after its own/],
+    ['an entry of a later term than its own', { entries: entriesFrom(3, [9]) }, /term 9, above its own term/],
     ['another receiver', { to: 'n3' }, /not to n1/],
   ])('refuses a message with %s, and nothing has changed', (_what, part, message) => {
     const cluster = follower([1, 1]);
@@ -214,7 +214,7 @@ describe('replication by the leader', () => {
       const before = cluster.raft('n1').currentTerm;
       const heartbeat = { kind: 'heartbeat', from: 'n2', to: 'n1', term, leaderCommit: 9, round: 1 } as const;
       const hear = (): unknown => cluster.step('n1', { kind: 'message', message: heartbeat });
-      expect(hear).toThrow(/entry 9 was acknowledged; the log here ends at/);
+      expect(hear).toThrow(/entry 9 was acknowledged, but the local log ends at/);
       expect(cluster.raft('n1').currentTerm).toBe(before);
     }
   });

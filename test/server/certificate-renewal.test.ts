@@ -98,7 +98,7 @@ describe('a renewal', () => {
     write(tls, { 'tls.crt': `${renewed.pem}\n` });
     for (const elapsedMs of [0, 5_000, 45_000]) pollAt(elapsedMs);
     expect(used).toEqual([]);
-    expect(own.trouble).toMatch('is valid from');
+    expect(own.trouble).toMatch('is not valid until');
     for (const elapsedMs of [50_000, 55_000]) pollAt(elapsedMs);
     expect(used.map(({ credentials }) => credentials.certificate?.toString())).toEqual([renewed.pem]);
     expect(events.map(({ kind }) => kind)).toEqual(['certificatesRefused', 'certificatesRead']);

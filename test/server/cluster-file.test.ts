@@ -61,8 +61,8 @@ describe('the bytes of a cluster file', () => {
 
   test('that are no text are refused with what to do', () => {
     const latin1 = Buffer.from(text.replace('n1', 'n\u00e4'), 'latin1');
-    expect(() => load(latin1)).toThrow(/cluster\.json is not text in UTF-8: save it as UTF-8/);
-    expect(() => load(Buffer.from([0xff, 0xfe, 0x00, 0xd8]))).toThrow(/not text in UTF-16LE: save it as/);
+    expect(() => load(latin1)).toThrow(/cluster\.json is not valid UTF-8 text: save it as UTF-8/);
+    expect(() => load(Buffer.from([0xff, 0xfe, 0x00, 0xd8]))).toThrow(/not valid UTF-16LE text: save it as/);
   });
 });
 

@@ -108,7 +108,7 @@ describe('a cluster with certificates', () => {
       if (!error.message.includes(reason)) throw error;
       return true;
     };
-    await until(isRefused({ tls }, 'its authority is not trusted here'), 'the refusal of an unknown CA');
+    await until(isRefused({ tls }, 'its CA is not trusted here'), 'the refusal of an unknown CA');
     await until(isRefused({}, 'TLS'), 'the refusal of a client without TLS');
   });
 

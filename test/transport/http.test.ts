@@ -78,7 +78,7 @@ describe('a request', () => {
     const { ask } = await start();
     const { status, body } = await ask(`/nothing${'x'.repeat(1_000)}`);
     expect(status).toBe(404);
-    expect(body).toMatch(/^no page \/nothingx{92}; there are \/both, \/read, \/write, /);
+    expect(body).toMatch(/^\/nothingx{92} not found; available paths: \/both, \/read, \/write, /);
     for (const path of ['/constructor', '/__proto__', '/', '/both/', '//both', '/client']) {
       expect([path, (await ask(path)).status]).toEqual([path, 404]);
     }
@@ -88,7 +88,7 @@ describe('a request', () => {
     const { seen, ask } = await start();
     const found = await ask('/both', { method: 'DELETE' });
     expect([found.status, found.headers.get('allow')]).toEqual([405, 'GET, HEAD, POST']);
-    expect(found.body).toBe('only GET and HEAD and POST for /both\n');
+    expect(found.body).toBe('/both allows only GET and HEAD and POST\n');
     expect((await ask('/write')).headers.get('allow')).toBe('PUT');
     for (const method of ['constructor', 'OPTIONS', 'PATCH']) {
       expect((await ask('/read', { method })).status).toBe(method === 'constructor' ? 400 : 405);

@@ -122,7 +122,7 @@ test('an expired intermediate is no trust anchor, for a node or a client', async
   const server = await new TinyServer(0, { cert, key }).start();
   onTestFinished(() => server.stop());
   const options = { endpoints: [server.endpoint], tls: { ca: pemOf(root, ended) }, timeoutMs: patienceMs };
-  await expect(connect(options)).rejects.toThrow('it has expired, or its authority has');
+  await expect(connect(options)).rejects.toThrow('it has expired, or its CA has');
 });
 
 describe('a client whose certificate has a URI', () => {

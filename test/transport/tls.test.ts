@@ -146,22 +146,22 @@ describe('who comes to a node', () => {
     [
       'a client without a certificate',
       client,
-      'no certificate was shown: a client of this cluster shows one',
+      'no certificate was presented: a client of this cluster must present one',
     ],
-    ['a member without a certificate', member, 'no certificate was shown: a node of this cluster shows one'],
-    ['a user as a member', { ...member, ...orders }, 'members show the certificate of a node'],
-    ['a node as a client', { ...client, ...n2 }, 'clients come with the certificate of a user'],
+    [
+      'a member without a certificate',
+      member,
+      'no certificate was presented: a node of this cluster must present one',
+    ],
+    ['a user as a member', { ...member, ...orders }, 'members must present a node certificate'],
+    ['a node as a client', { ...client, ...n2 }, 'clients must present a user certificate'],
     [
       'a node of another cluster',
       { ...member, ...issued(authority, 'node/n2', { cluster: 'x' }) },
-      'it is of the cluster x',
+      'it belongs to the cluster x',
     ],
     ['an expired one', { ...member, ...issued(authority, 'node/n2', { during: expired }) }, 'it has expired'],
-    [
-      'one of another authority',
-      { ...member, ...issued(stranger, 'node/n2') },
-      'its authority is not trusted here',
-    ],
+    ['one of another authority', { ...member, ...issued(stranger, 'node/n2') }, 'its CA is not trusted here'],
     [
       'a node that is not valid yet',
       { ...member, ...issued(authority, 'node/n2', { during: early }) },
@@ -172,25 +172,25 @@ describe('who comes to a node', () => {
       { ...client, ...issued(authority, 'user/orders', { during: early }) },
       'not valid yet',
     ],
-    ['a self-signed node', { ...member, ...foreignLeaf('node/n2') }, 'its authority is not trusted here'],
-    ['a self-signed user', { ...client, ...foreignLeaf('user/orders') }, 'its authority is not trusted here'],
+    ['a self-signed node', { ...member, ...foreignLeaf('node/n2') }, 'its CA is not trusted here'],
+    ['a self-signed user', { ...client, ...foreignLeaf('user/orders') }, 'its CA is not trusted here'],
     [
       'a user called localhost',
       { ...member, ...foreignLeaf('user/n2', authority) },
-      'could pass for a server',
+      'must not be usable by a server',
     ],
     ['a weak key', { ...client, ...issued(authority, 'user/orders', { key: weak }) }, 'a key of 1024 bits'],
-    ['an old protocol', { ...member, ...n2, maxVersion: 'TLSv1.2' }, 'members speak TLSv1.3, not TLSv1.2'],
+    ['an old protocol', { ...member, ...n2, maxVersion: 'TLSv1.2' }, 'members must use TLSv1.3, not TLSv1.2'],
     ['a denied one', { ...client, ...issued(authority, 'user/lost') }, 'kvorum://shop/user/lost is denied'],
     [
       'a user at the door of members',
       { ...client, ...orders, at: '/raft' },
-      'who comes as a client is no member',
+      'is for a member, but the TLS handshake identified a client',
     ],
     [
       'a node at the door of clients',
       { ...member, ...n2, at: '/client' },
-      'who comes as a member is no client',
+      'is for a client, but the TLS handshake identified a member',
     ],
   ])('is refused, in words: %s', async (_name, options, words) => {
     const node = await startNode({ tls: policyOf(n1, { denied: ['kvorum://shop/user/lost'] }) });
@@ -211,7 +211,7 @@ describe('who comes to a node', () => {
 
   test('as a member needs a certificate also where clients need none', async () => {
     const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
-    expect((await come(node, member)).text).toMatch('a node of this cluster shows one');
+    expect((await come(node, member)).text).toMatch('a node of this cluster must present one');
   });
 
   const doors = [
@@ -262,7 +262,9 @@ describe('who comes to a node', () => {
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
     closers.push(() => reused.mockRestore());
     for (const [path, door] of doors) {
-      expect((await come(node, { ...door, ...issued(authority, path) })).text).toMatch('not resumed');
+      expect((await come(node, { ...door, ...issued(authority, path) })).text).toMatch(
+        'session resumption is not allowed',
+      );
     }
   });
 
@@ -303,7 +305,7 @@ describe('who comes to a node', () => {
 
   test('without TLS is told so, as a client and as a browser', async () => {
     const node = await startNode({ tls: policyOf(n1) });
-    const words = /speaks TLS, and the request came without it: clients of kvorum need ca, cert and key/;
+    const words = /speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key/;
     const answer = await fetch(`http://${node.address}/status`);
     expect([answer.status, await answer.text()]).toEqual([400, expect.stringMatching(words)]);
     const kv = await connectClient({ endpoints: [node.address], lazy: true });
@@ -520,7 +522,7 @@ describe('who is not trusted any more', () => {
     await until(() => held.length > 0, 'the rest of the handshake');
     node.network.renew(policyOf(own));
     letGo();
-    expect((await coming).text).toMatch('its authority is not trusted any more');
+    expect((await coming).text).toMatch('its CA is not trusted any more');
     expect(node.handler.opened).toEqual([]);
   });
 

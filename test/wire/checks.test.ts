@@ -118,7 +118,7 @@ describe('words', () => {
     expect([field.read([0], 0, 'field'), field.read([1], 0, 'field')]).toEqual(['a', 'b']);
     const wrong: Record<string, number>[] = [{ a: 1 }, { a: 0, b: 2 }, { a: 0, b: 0 }, { a: -1, b: 0 }];
     for (const numbers of wrong) {
-      expect(() => word(numbers)).toThrow('the numbers of words');
+      expect(() => word(numbers)).toThrow('the codes of an enum');
     }
   });
 });

@@ -139,7 +139,7 @@ describe('commands', () => {
     );
     // Behind the session and the number of the operation.
     conditional[42] = 2;
-    expect(errorOf(() => decodeCommand(conditional))?.message).toContain('condition is not one that');
+    expect(errorOf(() => decodeCommand(conditional))?.message).toContain('condition is not supported');
   });
 
   it('are not made of numbers that would read as others', () => {

@@ -128,7 +128,7 @@ describe('a declared frame', () => {
   it('with the number of another one is not taken into a table', () => {
     const table = { a: frame(1, 'a', { count }), b: frame(1, 'b', {}) };
     expect(() => frameCodec<{ kind: 'a'; count: number } | { kind: 'b' }>(table)).toThrow(
-      'b and a have one number',
+      'b and a have the same frame number',
     );
   });
 });

@@ -122,7 +122,7 @@ describe('an entry', () => {
     ['that is too short', (bytes) => bytes.subarray(0, -1), /ends too early/],
     ['with an empty key', (bytes) => withByte(bytes, 43, 0), /the key is empty/],
     ['with a number over 2^53', (bytes) => withByte(bytes, 24, 1), /createdClusterTimeMs must be/],
-    ['with flags of a later level', (bytes) => withByte(bytes, 42, 4), /not one that this version knows/],
+    ['with flags of a later level', (bytes) => withByte(bytes, 42, 4), /not supported by this version/],
   ])('with a command %s is refused, naming the place', (_name, change, words) => {
     const error = refusal(entryOf(expire, change(Buffer.from(put))));
     expect(error?.code).toBe('PROTOCOL');
@@ -158,11 +158,15 @@ describe('an entry', () => {
   };
 
   it.each<[string, Uint8Array, RegExp]>([
-    ['before its level', withStamp(put, '\x01ada', 3), /a stamp, which belongs to format level 4/],
-    ['around a command of the leader', withStamp(expire, '\x01ada'), /which only commands of clients have/],
-    ['of another kind', withStamp(put, '\x02ada'), /its stamp is of the unknown kind 2/],
-    ['of nobody', withStamp(put, '\x01'), /its stamp names nobody/],
-    ['that is too long', withStamp(put, `\x01${'u'.repeat(161)}`), /its stamp has 162 bytes, over the limit/],
+    ['before its level', withStamp(put, '\x01ada', 3), /a principal tag, which needs format level 4/],
+    ['around a command of the leader', withStamp(expire, '\x01ada'), /which only client commands may have/],
+    ['of another kind', withStamp(put, '\x02ada'), /its principal tag has the unknown kind 2/],
+    ['of nobody', withStamp(put, '\x01'), /its principal tag has an empty name/],
+    [
+      'that is too long',
+      withStamp(put, `\x01${'u'.repeat(161)}`),
+      /its principal tag has 162 bytes, over the limit/,
+    ],
   ])('with a stamp %s is refused, as by its decoder', (_name, payload, words) => {
     const error = refusal(payload);
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: stampAt } });
@@ -178,10 +182,10 @@ describe('an entry', () => {
       payload.writeUInt32LE(count, offset);
       return payload;
     };
-    expect(refusal(claim(17, 3))?.message).toContain('the end comes before command 2');
+    expect(refusal(claim(17, 3))?.message).toContain('truncated before command 2');
     expect(refusal(claim(17, 0xffff_ffff))?.message).toContain('4294967295 commands are over the limit');
     expect(refusal(claim(21, 0xffff_ffff))?.message).toContain('over the limit');
-    expect(refusal(claim(27, 3))?.message).toContain('the end comes inside command 1');
+    expect(refusal(claim(27, 3))?.message).toContain('truncated inside command 1');
   });
 });
 
@@ -218,7 +222,7 @@ describe('a format level', () => {
     expect(refusal(payload, older)?.code).toBe('FORMAT');
     const other = refusal(encodeEntryPayload(times, 1, [encodeCommand(raise)]), newer);
     expect(other?.code).toBe('PROTOCOL');
-    expect(other?.message).toContain('raiseFormat names another level than its entry');
+    expect(other?.message).toContain('raiseFormat and its entry have different format levels');
   });
 });
 

@@ -105,7 +105,9 @@ describe('entry payloads', () => {
     const largest = new Uint8Array(commandBytesMax);
     expect(encodeEntryPayload(times, 4, [largest], [longest]).length).toBe(entryLimits.payloadBytesMax);
     for (const name of ['', `${longest}u`]) {
-      expect(() => encodeEntryPayload(times, 4, [expire], [name])).toThrow(/a stamp of \d+ bytes is over/);
+      expect(() => encodeEntryPayload(times, 4, [expire], [name])).toThrow(
+        /a principal tag of \d+ bytes is outside/,
+      );
     }
     const less = half.subarray(stampBytesMax);
     expect(() => encodeEntryPayload(times, 4, [less, half], [longest, undefined])).not.toThrow();
@@ -212,7 +214,7 @@ describe('formation', () => {
       expect(errorOf(() => decodeFormation(payload.subarray(0, length)))?.code).toBe('CORRUPT');
     }
     const twice = encodeFormation({ ...formation, members: member === undefined ? [] : [member, member] });
-    expect(errorOf(() => decodeFormation(twice))?.message).toContain('n1 is there twice');
+    expect(errorOf(() => decodeFormation(twice))?.message).toContain('n1 is listed twice');
     const none = encodeFormation({ ...formation, members: [] });
     expect(errorOf(() => decodeFormation(none))?.message).toContain('no members');
     const newer = errorOf(() => decodeFormation(packValue([4, 'c1', [], 1])));
