@@ -1,27 +1,26 @@
-// The time of a chaos run: nanoseconds since it began, on the monotonic clock that all processes of one
-// machine share, so that the times of different load processes can be compared. Must never be compared with
-// the times of another machine or of another boot.
+// The clock of a chaos run: nanoseconds since the run began. It uses the machine's monotonic clock, so times
+// from different load processes are comparable, but times from another machine or boot are not.
 
 export class RunClock {
   private readonly base: bigint;
 
-  /** `base`: what another process of this machine calls zero (`baseText`); default: now. */
+  /** `base` is the run's time zero as given by another process (`baseText`). The default is now. */
   constructor(base: bigint = process.hrtime.bigint()) {
     this.base = base;
   }
 
-  /** For other processes. */
+  /** Time zero, serialized for other processes. */
   get baseText(): string {
     return String(this.base);
   }
 
-  /** Nanoseconds since the run began; below 2^53 for 104 days. */
+  /** Nanoseconds since the run began. Stays below 2^53 for 104 days. */
   nowNs(): number {
     return Number(process.hrtime.bigint() - this.base);
   }
 }
 
-/** Resolves after the time, or at once when the signal is or gets aborted. */
+/** Resolves after `delayMs`, or as soon as the signal is aborted. */
 export function pause(delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) {

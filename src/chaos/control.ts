@@ -1,103 +1,107 @@
-// What a chaos run needs of the processes it torments and of those that load them. How processes are started
-// is the matter of the command line, which hands this in; the run itself knows no program and no path.
-// Whoever implements it must end every process that it started, however the run ends.
+// The interfaces through which a chaos run controls node, mirror and load processes. The CLI implements them,
+// so the run knows no executables or paths. An implementation must stop every process it started, however the
+// run ends.
 
 import type { EventOf } from '../server/events.js';
 import type { LoadCommand, LoadReport } from './load/messages.js';
 
 export interface ChaosNode {
   readonly id: string;
-  /** host:port of the node itself, not of a proxy. */
+  /** The node's own host:port, bypassing the proxies. */
   readonly address: string;
   readonly dataDirectory: string;
-  /** Where the node keeps the notes that torn tails are made from. */
+  /** The directory where the node records its synced offsets, which torn-tail faults use. */
   readonly chaosFolder: string;
 }
 
-/** How a member goes: its machine is lost and replaced, or it is removed and another one added. */
+/** How a member leaves: its machine is lost and replaced, or it is removed and a new member is added. */
 export type Departure = 'lost' | 'removed';
 
-/** The nodes, as processes. */
+/** Controls the node processes. */
 export interface NodeControl {
   readonly nodes: readonly ChaosNode[];
   /** Starts a node that is down. */
   start(nodeId: string): void;
-  /** SIGKILL; resolves when the process is gone. */
+  /** Sends SIGKILL and resolves when the process has exited. */
   kill(nodeId: string): Promise<void>;
-  /** SIGTERM, and SIGKILL if that takes long; resolves when the process is gone. */
+  /** Sends SIGTERM, then SIGKILL after a timeout. Resolves when the process has exited. */
   stop(nodeId: string): Promise<void>;
   signal(nodeId: string, signal: 'SIGSTOP' | 'SIGCONT'): void;
   isRunning(nodeId: string): boolean;
   /**
-   * Makes all certificates anew while everybody uses them; `replacesAuthority`: in the steps of `kvorum cert
-   * rotate`, each once all nodes have followed the one before, and after a pause. Resolves with what was
-   * done, or `undefined`: there are none, or it is being done already, or `signal` has aborted.
+   * Reissues all certificates while they are in use. With `replacesAuthority` it also rotates the CA in the
+   * steps of `kvorum cert rotate`, pausing after all nodes have picked up each step. Resolves with a
+   * description, or `undefined` if the cluster has no certificates, a renewal is in progress, or `signal` was
+   * aborted.
    */
   renewCertificates(
     replacesAuthority: boolean,
     pauseMs: number,
     signal: AbortSignal,
   ): Promise<string | undefined>;
-  /** Ends its membership or its machine, with its data; resolves when nothing of it is left. */
+  /** Removes the member or destroys its machine, and deletes its data. Resolves when that is done. */
   takeAway(nodeId: string, departure: Departure): Promise<void>;
-  /** Starts a node that was taken away, as a new one; resolves when it votes. */
+  /** Starts a new node in place of one that left. Resolves when it is a voter. */
   join(nodeId: string): Promise<void>;
-  /** Those that were taken away and do not vote yet. */
+  /** The nodes that left and are not voters again yet. */
   readonly withoutVote: readonly string[];
-  /** Saves a backup; the newest revision in it, or `undefined`: `signal` has aborted before. */
+  /** Saves a backup and returns its last revision, or `undefined` if `signal` was aborted first. */
   saveBackup(signal: AbortSignal): Promise<number | undefined>;
   /**
-   * Ends all nodes, and saves a backup of what is in the folder of that one of these that has the most: which
-   * it is, and the newest revision.
+   * Stops all nodes and takes an offline backup of the most up-to-date of `nodeIds`. Returns that node and
+   * the backup's last revision.
    */
   rescue(nodeIds: readonly string[]): Promise<{ readonly nodeId: string; readonly revision: number }>;
-  /** Resolves when no node and none of their data is left. */
+  /** Stops all nodes and deletes their data. */
   loseAll(): Promise<void>;
-  /** Starts all nodes again, with the last backup; resolves when all of them vote. */
+  /** Restarts all nodes from the last backup. Resolves when all of them are voters. */
   restore(): Promise<void>;
   stopAll(): Promise<void>;
 }
 
-/** What came of a cluster that has followed the tormented one, once that was left alone. */
+/** The result of comparing the mirror with the cluster under test after the faults ended. */
 export interface Mirrored {
   readonly keys: number;
-  /** Keys that the two clusters do not have alike. */
+  /** Keys that differ between the two clusters. */
   readonly different: readonly string[];
-  /** How often it could not go on, and was copied anew. */
+  /** How often the mirror could not resume and needed a full copy. */
   readonly timesAnew: number;
-  /** Why it did not take over, with nothing compared. */
+  /** Why the switchover failed. If set, nothing was compared. */
   readonly trouble?: string;
 }
 
 export interface MirrorControl {
-  /** Once the nodes that it follows run. Resolves when it has begun, takes too long, or `signal` aborts. */
+  /**
+   * Call once the source nodes are running. Resolves when mirroring has begun, on a timeout, or when `signal`
+   * is aborted.
+   */
   start(signal: AbortSignal): Promise<void>;
-  /** Lets it take over; `undefined`: the signal has aborted before. */
+  /** Switches over to the mirror. Resolves with `undefined` if the signal was aborted first. */
   finish(signal: AbortSignal): Promise<Mirrored | undefined>;
   stop(): Promise<void>;
 }
 
-/** The event of a node that stops itself, as far as a run judges it. */
+/** The fields of the `nodeFailed` event that the verdict uses. */
 export type NodeFailure = Pick<EventOf<'nodeFailed'>, 'code' | 'isOutOfSpace'>;
 
-/** A node's process ended that nobody asked to end. */
+/** A node process exited without being asked to. */
 export interface UnexpectedExit {
   readonly nodeId: string;
   readonly how: string;
-  /** The last thing it said, for people. */
+  /** The node's last log line, for display only. */
   readonly lastLine: string;
-  /** What it told of its end; nothing when it had no time to. */
+  /** The failure that the node reported. Absent if it exited before it could report one. */
   readonly failure?: NodeFailure;
 }
 
-/** A node said that it found its disk damaged. */
+/** A node reported corruption on its disk. */
 export interface NoticedDamage {
   readonly nodeId: string;
   readonly atNs: number;
 }
 
 export interface LoadEnd {
-  /** Of its own accord, with code 0. */
+  /** True if the process exited by itself with code 0. */
   readonly isOrdinary: boolean;
   /** `code 1`, `SIGKILL`, or why it could not be started. */
   readonly how: string;
@@ -106,10 +110,10 @@ export interface LoadEnd {
 /** One load process. */
 export interface LoadProcess {
   send(command: LoadCommand): void;
-  /** Resolves when it has ended; after it nothing more is reported. */
+  /** Resolves when the process has exited. No report arrives after that. */
   readonly ended: Promise<LoadEnd>;
   kill(): void;
 }
 
-/** Starts a load process; `onReport` hears all it says. */
+/** Starts a load process. `onReport` receives all its reports. */
 export type LaunchLoad = (onReport: (report: LoadReport) => void) => LoadProcess;

@@ -1,8 +1,8 @@
-// With what the clients of a run connect: certificates are replaced while they run.
+// TLS credentials for the clients of a run, whose certificates may be replaced while they run.
 
 import type { TlsOptions } from '../client/index.js';
 
-/** The same files, read again for later connections. */
+/** Returns a callback, which makes the client reread the files for later connections. */
 export function readAgain(tls: TlsOptions | undefined): (() => TlsOptions) | undefined {
   return tls === undefined ? undefined : () => tls;
 }

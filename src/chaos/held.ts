@@ -1,5 +1,5 @@
-// What holders of one lock did in a run, and what must hold of it: never two at a time, by what each could
-// know then, and nothing written under the lock by anybody whose time was over. Pure.
+// Checks the records of the run's lock holders: no two held the lock at the same time, and no write with a
+// stale fencing token was applied. The simulator uses the same rules. Pure.
 
 import { assertNever } from '../base/assert.js';
 import { findEarlyLosses, findStaleWrites } from '../sim/checkers/clients/locks.js';
@@ -11,24 +11,24 @@ export type HeldRecord =
       readonly kind: 'held';
       readonly c: string;
       readonly token: number;
-      /** When he was told that he has it, and when he last looked and still had it. */
+      /** `from` is when the client acquired the lock, and `until` when it last confirmed that it held it. */
       readonly from: number;
       readonly until: number;
-      /** How many leases he may have needed for it. */
+      /** An upper bound on the leases it used to acquire the lock. */
       readonly tries: number;
-      /** The cluster has acknowledged the end. */
+      /** True if the cluster acknowledged the release. */
       readonly released: boolean;
-      /** He stood for election at the name of the lock, in the same line as those who asked for it. */
+      /** True if it won an election on the lock's name. Candidates and lock waiters share one queue. */
       readonly isElected: boolean;
     }
-  /** He gave up, or was refused. */
+  /** The client gave up or was rejected. */
   | { readonly kind: 'missed'; readonly c: string; readonly tries: number }
   | {
       readonly kind: 'write';
       readonly c: string;
       readonly token: number;
       readonly out: HistoryOutcome['st'];
-      /** Of one that was done. */
+      /** The revision of an acknowledged write. */
       readonly rev?: number;
     };
 
@@ -36,14 +36,14 @@ type Held = Extract<HeldRecord, { readonly kind: 'held' }>;
 type Write = Extract<HeldRecord, { readonly kind: 'write' }>;
 
 export interface HeldFacts {
-  /** What is wrong, in words; empty: nothing. */
+  /** One message per violation. */
   readonly problems: readonly string[];
-  /** How often somebody had it. */
+  /** The number of acquisitions. */
   readonly times: number;
-  /** How often of these by an election. */
+  /** How many of the acquisitions were elections. */
   readonly terms: number;
   readonly writes: number;
-  /** Writes that came too late, and were refused. */
+  /** Guarded writes that were rejected. */
   readonly refused: number;
 }
 
@@ -72,7 +72,7 @@ export function judgeHeld(records: readonly HeldRecord[]): HeldFacts {
   return { problems, times: held.length, terms, writes: done.length, refused };
 }
 
-/** How many revisions the store has of them: at least, and at most. */
+/** Lower and upper bounds on the number of revisions that these records created. */
 export function revisionsOfHeld(records: readonly HeldRecord[]): {
   readonly least: number;
   readonly most: number;
@@ -81,7 +81,7 @@ export function revisionsOfHeld(records: readonly HeldRecord[]): {
   for (const record of records) {
     switch (record.kind) {
       case 'held':
-        // One for the place in line, and one for its end, which may be yet to come.
+        // One revision creates the waiter key and one deletes it. The deletion may still be pending.
         least += record.released ? 2 : 1;
         most += 2 * record.tries;
         break;

@@ -1,6 +1,5 @@
-// Who led when, and why that changed: each change of leaders with the faults that explain it, and each time
-// without a leader with its reason. A fault explains a change only when it was in the old leader's way at the
-// time; what is left is the cluster's own doing, or the machine's. Pure.
+// Explains each leader change and each period without a leader. A fault explains a change only if it
+// obstructed the old leader at that time. Any other change is due to the cluster or the machine. Pure.
 
 import { defaultRaftConfig } from '../raft/config.js';
 import type { FaultRecord } from './faults/injector.js';
@@ -10,19 +9,19 @@ import type { ChaosEvidence } from './run.js';
 import { duration } from './words.js';
 
 export interface LeaderChange {
-  /** When the new one was first seen. */
+  /** When the new leader was first seen. */
   readonly atNs: number;
   readonly from: string;
   readonly to: string;
-  /** Of the new one. */
+  /** The new leader's term. */
   readonly term: number;
-  /** Ids of the faults that explain it; empty: none does. */
+  /** The IDs of the faults that explain the change, if any. */
   readonly faults: readonly number[];
-  /** Why, in words. */
+  /** The explanation, for display. */
   readonly reason: string;
 }
 
-/** For so long nobody was seen to lead. */
+/** A period in which no leader was seen. */
 export interface LeaderGap {
   readonly fromNs: number;
   readonly toNs: number;
@@ -30,18 +29,21 @@ export interface LeaderGap {
 }
 
 export interface LeadershipStory {
-  /** Share of the load's time in which somebody led, 0 .. 1. */
+  /** The fraction of the load time that had a leader, 0 to 1. */
   readonly ledShare: number;
   readonly changes: readonly LeaderChange[];
-  /** Those of the load that are longer than an election needs, in their order. */
+  /** The gaps during the load that are longer than a normal election, in time order. */
   readonly gaps: readonly LeaderGap[];
 }
 
-/** Who missed a heartbeat because of a fault asks for votes within this time, even if it is over by then. */
+/**
+ * A follower that missed a heartbeat because of a fault starts an election within this time, even if the
+ * fault has ended.
+ */
 const aftermathNs = defaultRaftConfig.electionTimeoutMsMax * 1e6;
-/** Shorter times without a leader are an election in good order, or lie between two looks. */
+/** Shorter gaps are a normal election, or fall between two status polls. */
 const gapNsMin = defaultRaftConfig.electionTimeoutMsMin * 1e6;
-/** What a leader said so long before it was lost, and while it led, may be why. */
+/** A warning that the leader reported within this time before losing leadership may be the cause. */
 const beforeNs = 5e9;
 
 type Told = Pick<ChaosEvidence, 'troubles'> & { readonly obstacles: Obstacles };
@@ -49,7 +51,7 @@ type Told = Pick<ChaosEvidence, 'troubles'> & { readonly obstacles: Obstacles };
 export function leadershipOf(evidence: ChaosEvidence): LeadershipStory {
   const { leaderships, troubles, loss, loadFromNs, loadToNs } = evidence;
   const told = { troubles, obstacles: new Obstacles(evidence) };
-  // A cluster that began again counts its terms from where the backup was.
+  // A restored cluster resumes from the backup's term, so its terms are ordered separately.
   const lifeOf = ({ fromNs }: Leadership): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
   const byTerm = [...leaderships].sort((a, b) => lifeOf(a) - lifeOf(b) || a.term - b.term);
   const changes = byTerm.slice(1).map((next, i) => changeOf(byTerm[i] ?? next, next, told));
@@ -85,7 +87,7 @@ function changeOf(last: Leadership, next: Leadership, told: Told): LeaderChange 
   };
 }
 
-/** The times in which nobody led. */
+/** The periods without a leader. */
 function holesBetween(
   leaderships: readonly Leadership[],
   fromNs: number,
@@ -125,7 +127,7 @@ function reasonOfGap(
   }
   const change = changes.find(({ atNs }) => atNs >= toNs);
   if (blockedNs === 0 && change !== undefined) reasons.push(`the leader was lost: ${change.reason}`);
-  // An election in good order needs no more words.
+  // A gap no longer than a normal election needs no further explanation.
   if (toNs - fromNs - blockedNs > aftermathNs) {
     const words = longest(troubles, fromNs, toNs);
     if (words !== undefined) reasons.push(words);
@@ -133,7 +135,7 @@ function reasonOfGap(
   return reasons.length === 0 ? 'no node said why' : reasons.join('; ');
 }
 
-/** What the node said of itself then, or that it said nothing. */
+/** Describes the node's own warning in that period, or that it had none or did not respond. */
 function saidBy(node: string, fromNs: number, toNs: number, { troubles, obstacles }: Told): string {
   const own = troubles.filter((trouble) => trouble.node === node);
   const words = longest(own, fromNs, toNs);
@@ -143,7 +145,7 @@ function saidBy(node: string, fromNs: number, toNs: number, { troubles, obstacle
   return `it gave no answer for ${duration(silentMs)}, as on a machine that is too busy`;
 }
 
-/** What was said for the longest part of the time, with who said it. */
+/** The warning that was active longest in that period, with the node that reported it. */
 function longest(troubles: ChaosEvidence['troubles'], fromNs: number, toNs: number): string | undefined {
   let found: { readonly words: string; readonly ns: number } | undefined;
   for (const trouble of troubles) {

@@ -1,42 +1,45 @@
-// What became of the leases of a run, and what must hold of it: their keys are there as long as the holder
-// may count on them, go all at once, and do not stay. Pure.
+// Checks the leases of a run by reading their keys. The keys must exist while the holder may rely on the
+// lease, be deleted atomically, and not outlive it. Pure.
 
 import type { HistoryOutcome } from '../sim/history/file.js';
 import { counted } from './words.js';
 
-/** Written under each lease, at one revision. */
+/** The number of keys written under each lease, in one revision. */
 export const keysOfLease = 3;
 
-/** One lease, from its grant until its holder has left it. Numbers are how many of its keys a read found. */
+/**
+ * One lease, from its grant until it was revoked or abandoned. Counts are the number of its keys that a read
+ * found.
+ */
 export interface LeasedRecord {
-  /** Given once in a run. */
+  /** Unique within a run. */
   readonly name: string;
-  /** What became of the write of its keys. They are looked for only when that was acknowledged. */
+  /** The outcome of writing its keys. They are read only if the write was acknowledged. */
   readonly written: HistoryOutcome['st'];
-  /** `isAlive`: it still was for its holder after the answer had come. */
+  /** `isAlive`: the holder still considered the lease alive after the response arrived. */
   readonly looks: readonly { readonly found: number; readonly isAlive: boolean }[];
-  /** The cluster has acknowledged its end. Any other lease is abandoned. */
+  /** True if the cluster acknowledged the revocation. Any other lease counts as abandoned. */
   readonly revoked: boolean;
-  /** This and `deletion` are missing where there was no answer. */
+  /** The key count after the revocation. This and `deletion` are absent if the read failed. */
   readonly afterRevoke?: number | undefined;
-  /** Just before the revision that deleted its first key, and at that one. */
+  /** The key counts just before and at the revision that deleted the first key. */
   readonly deletion?:
     { readonly revision: number; readonly before: number; readonly after: number } | undefined;
 }
 
 export interface LeasedFacts {
-  /** What is wrong, in words; empty: nothing. */
+  /** One message per violation. */
   readonly problems: readonly string[];
-  /** Of the leases that are known to have had keys. */
+  /** `revoked` and `abandoned` count only leases known to have had keys. */
   readonly revoked: number;
   readonly abandoned: number;
   /** Reads that had to find all keys. */
   readonly looks: number;
-  /** Ends that were looked up in history. */
+  /** Deletions that were checked in the history. */
   readonly deletions: number;
 }
 
-/** `left`: keys of leases that stayed long after all faults were over. */
+/** `left` lists the lease keys that still existed long after all faults ended. */
 export function judgeLeased(records: readonly LeasedRecord[], left: readonly string[]): LeasedFacts {
   const written = records.filter((record) => record.written === 'ok');
   const revoked = written.filter((record) => record.revoked).length;
@@ -52,14 +55,14 @@ export function judgeLeased(records: readonly LeasedRecord[], left: readonly str
   };
 }
 
-/** How many revisions the store has of them: at least, and at most. */
+/** Lower and upper bounds on the number of revisions that these records created. */
 export function revisionsOfLeased(records: readonly LeasedRecord[]): {
   readonly least: number;
   readonly most: number;
 } {
   let [least, most] = [0, 0];
   for (const { written, revoked } of records) {
-    // One for the keys, and one for their end, which may be yet to come.
+    // One revision writes the keys and one deletes them. The deletion may still be pending.
     if (written === 'ok') least += revoked ? 2 : 1;
     if (written !== 'fail') most += 2;
   }

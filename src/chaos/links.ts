@@ -1,6 +1,6 @@
-// All links of a cluster under chaos, each through a proxy of its own: from every node to every other, and
-// from every load process to every node. Faults are rules about directed pairs; several may hold at once, and
-// what flows is what all of them leave. Must never touch a link without a rule for it.
+// The network of a chaos run: one proxy from each node and load process to each other node. A fault is a rule
+// about directed pairs, and the effects of concurrent rules combine. A link that no rule matches is
+// unaffected.
 
 import { Prng } from '../base/prng.js';
 import { freeFlow, Proxy, type Flow } from './faults/proxy.js';
@@ -11,23 +11,23 @@ export interface LinkNode {
   readonly address: string;
 }
 
-/** A fault of the network while it lasts. */
+/** An active network fault. */
 export interface LinkRule {
-  /** What becomes of bytes that `from` sends to `to`; `undefined`: this fault does not touch them. */
+  /** What happens to bytes that `from` sends to `to`, or `undefined` if this fault does not affect them. */
   flow?(from: string, to: string): Partial<Flow> | undefined;
   /** Whether new connections from `from` to `to` are refused. */
   refuses?(from: string, to: string): boolean;
 }
 
 interface Link {
-  /** Who dials. */
+  /** The dialer. */
   readonly from: string;
   readonly to: string;
   readonly proxy: Proxy;
   address: string;
 }
 
-/** Who dials a member at the one address that all members know. */
+/** The dialer ID of a proxy that all members share, so that the real dialer is unknown. */
 export const anyone = '*';
 
 export class Links {
@@ -35,8 +35,8 @@ export class Links {
   private readonly rules = new Set<LinkRule>();
 
   /**
-   * Proxies for `dialers`, each to every node but itself: ids of load processes, and of nodes when their
-   * links to each other go through proxies too. Nothing listens before `listen`.
+   * Creates a proxy from each of `dialers` to every other node. Dialers are load processes, and also nodes if
+   * peer links are proxied. No port is open until `listen`.
    */
   constructor(nodes: readonly LinkNode[], dialers: readonly string[], seed: number) {
     const prng = new Prng(seed);
@@ -53,7 +53,7 @@ export class Links {
     for (const link of this.links) link.address = `127.0.0.1:${await link.proxy.listen()}`;
   }
 
-  /** Where `from` reaches `to`. Throws for a pair that has no proxy. */
+  /** The address at which `from` reaches `to`. Throws if the pair has no proxy. */
   addressSeenBy(from: string, to: string): string {
     const link = this.links.find((candidate) => candidate.from === from && candidate.to === to);
     if (link === undefined) throw new Error(`there is no proxy from ${from} to ${to}`);
@@ -69,13 +69,13 @@ export class Links {
     if (this.rules.delete(rule)) this.apply();
   }
 
-  /** Takes back all rules. */
+  /** Removes all rules. */
   heal(): void {
     this.rules.clear();
     this.apply();
   }
 
-  /** Resets the connections between pairs; how many there were. */
+  /** Resets the connections of the matching pairs and returns their number. */
   reset(touches: (from: string, to: string) => boolean): number {
     let count = 0;
     for (const { from, to, proxy } of this.links) {
@@ -98,7 +98,10 @@ export class Links {
     }
   }
 
-  /** What all other nodes suffer at least: who it is that dials cannot be told. */
+  /**
+   * The mildest of the flows between this node and the others. A shared proxy uses it because it cannot
+   * identify the dialer.
+   */
   private mildest(node: string, way: 'arriving' | 'leaving'): Flow {
     const others = new Set(this.links.map(({ to }) => to));
     others.delete(node);

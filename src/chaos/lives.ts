@@ -1,7 +1,7 @@
-// The two lives of a cluster that loses everything in the middle of a run and begins again with a backup,
-// while its clients go on. What the first one promised is judged as ever. In the second one the backup's
-// revision counts: every write up to it is there once, every later one is gone, and whoever goes on finds
-// one history of the two. Pure.
+// Splits the history of a run in which the cluster was lost and restored from a backup while clients kept
+// working. The part before the loss gets the usual checks. After the restore, every write up to the backup's
+// revision must exist once, every later one must be gone, and new operations must continue that history.
+// Pure.
 
 import { revisionsRaisedByMin, secondRevisions } from '../kv/saved/writer.js';
 import type { HistoryOperation } from '../sim/history/file.js';
@@ -10,14 +10,23 @@ import type { OrderRecord } from './orders.js';
 import { isEffectiveWrite } from './report/figures.js';
 
 export interface Lives {
-  /** What the lost cluster was asked and has answered. */
+  /** The history of the lost cluster. */
   readonly first: readonly HistoryOperation[];
-  /** What the restored one knows: the first part of that, with revisions as they are now, and all since. */
+  /**
+   * The history of the restored cluster: the operations in the backup, with shifted revisions, and all later
+   * ones.
+   */
   readonly second: readonly HistoryOperation[];
-  /** Acknowledged writes of the first life that the second one must have, and those that it cannot. */
+  /**
+   * The numbers of acknowledged writes that the restored cluster must have (`kept`) and must not have
+   * (`gone`).
+   */
   readonly kept: number;
   readonly gone: number;
-  /** What was answered by then is in the backup, also where the answer named no revision. */
+  /**
+   * An operation that returned before this time is covered by the backup, even if its response has no
+   * revision.
+   */
   readonly horizonNs: number;
 }
 
@@ -30,7 +39,7 @@ export function livesOf(operations: readonly HistoryOperation[], loss: Loss): Li
   for (const operation of operations) {
     const { call, ret, out } = operation;
     const isOfFirst = call < loss.lostNs;
-    // Nothing was learned: it may have been done in time for the backup.
+    // The response reveals nothing, and the operation may have been applied before the backup.
     if (out.st === 'unknown' || (out.st === 'fail' && out.v === undefined)) {
       if (isOfFirst) first.push(operation);
       second.push(operation);
@@ -39,7 +48,7 @@ export function livesOf(operations: readonly HistoryOperation[], loss: Loss): Li
     const revision = out.rev ?? out.mod;
     if (revision === undefined) {
       if (!isOfFirst) second.push(operation);
-      // Asked of the one and answered by the other: nobody can say by which.
+      // The operation spans the loss, so either cluster may have responded.
       if (ret === null || ret > loss.lostNs) continue;
       first.push(operation);
       if (ret < horizonNs) second.push(operation);
@@ -57,7 +66,7 @@ export function livesOf(operations: readonly HistoryOperation[], loss: Loss): Li
   return { first, second, kept, gone, horizonNs };
 }
 
-/** As the restored cluster knows them: whether those of the last moments were done is open. */
+/** Marks the orders from just before the loss as unknown, because the backup may not contain them. */
 export function ordersAfter(
   orders: readonly OrderRecord[],
   { lostNs }: Loss,
@@ -69,7 +78,10 @@ export function ordersAfter(
   });
 }
 
-/** Whoever was answered before a write was called has seen no later state than that write. */
+/**
+ * The call time of the last write in the backup. An operation that returned earlier cannot have seen a later
+ * state.
+ */
 function horizonOf(operations: readonly HistoryOperation[], revision: number): number {
   let horizonNs = 0;
   for (const operation of operations) {
@@ -79,7 +91,10 @@ function horizonOf(operations: readonly HistoryOperation[], revision: number): n
   return horizonNs;
 }
 
-/** By the first answer of the restored cluster, which is about something near the backup's revision. */
+/**
+ * The amount by which the restore shifted revisions, derived from the restored cluster's first response,
+ * whose revision is close to the backup's.
+ */
 function raiseOf(operations: readonly HistoryOperation[], savedRevision: number): number {
   for (const { out } of operations) {
     const revision = out.rev ?? out.mod ?? 0;
@@ -101,7 +116,10 @@ function raised(operation: HistoryOperation, raisedBy: number): HistoryOperation
   };
 }
 
-/** It names a value, and has failed for its revision, which is of the lost cluster. */
+/**
+ * Whether a compare-and-swap found the expected value but failed because its revision came from the lost
+ * cluster.
+ */
 function expectsTheLost({ op, exp, out }: HistoryOperation): boolean {
   return op === 'cas' && out.st === 'fail' && exp !== null && out.v === exp;
 }

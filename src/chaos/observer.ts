@@ -1,7 +1,6 @@
-// Watches the nodes during a run, past the proxies, by asking each for its status: who leads in which term,
-// what each is up to and says is not well with it, and whether two nodes ever report different hashes of the
-// state at one index. Of own nodes it also hears when leaders change, which may be between two looks. What it
-// finds wrong is a violation; what it cannot see is not: a node that does not answer is only that.
+// Polls each node's status during a run, bypassing the proxies. It records leaders, node states and warnings,
+// and checks that no term has two leaders and no index two state hashes. Nodes that the run started also
+// report leader changes between polls. A node that does not respond is not a violation.
 
 import {
   connect,
@@ -19,10 +18,13 @@ export interface ObservedNode {
   readonly address: string;
 }
 
-/** A node was in one condition from one look to another. */
+/** A period in which a node's state did not change. */
 export interface NodePhase {
   readonly node: string;
-  /** `down`: no answer. `leader`, `follower`, `candidate` …, or `recovering`, `catchingUp`, `forming`. */
+  /**
+   * `down` (no response), a role (`leader`, `follower`, `candidate` …), or `recovering`, `catchingUp` or
+   * `forming`.
+   */
   readonly condition: string;
   readonly term: number;
   readonly fromNs: number;
@@ -35,11 +37,11 @@ export interface Leadership {
   /** When it was first and last seen to lead. */
   readonly fromNs: number;
   toNs: number;
-  /** When it was first known to lead no more, by its own word or because another one did. */
+  /** When the node was first known to have lost leadership, from its own report or from a new leader. */
   lostNs?: number;
 }
 
-/** What a node said is not well, in its own words, from one look to another. */
+/** A warning in a node's status, and the period in which it was reported. */
 export interface Trouble {
   readonly node: string;
   readonly words: string;
@@ -49,7 +51,7 @@ export interface Trouble {
 
 const intervalMs = 100;
 const answerTimeoutMs = 400;
-/** Indexes of which the first hash seen is remembered; older ones are forgotten first. */
+/** The number of indexes whose state hash is remembered. The oldest are evicted first. */
 const hashesMax = 50_000;
 const phasesMax = 200_000;
 const troublesMax = 50_000;
@@ -59,14 +61,14 @@ export class Observer {
   readonly phases: NodePhase[] = [];
   readonly leaderships: Leadership[] = [];
   readonly troubles: Trouble[] = [];
-  /** What must never be, in words; the first ones. */
+  /** Messages for the first violations found. */
   readonly problems: string[] = [];
   private readonly nodes: readonly ObservedNode[];
   private readonly tls: TlsOptions | undefined;
   private readonly clock: RunClock;
   private readonly clients = new Map<string, KvorumClient>();
   private readonly latest = new Map<string, NodeReport>();
-  /** When the question for it was asked. */
+  /** When each node's latest status was requested. */
   private readonly latestAskedNs = new Map<string, number>();
   private readonly latestPhases = new Map<string, NodePhase>();
   private readonly latestTroubles = new Map<string, Trouble>();
@@ -80,7 +82,7 @@ export class Observer {
     this.clock = clock;
   }
 
-  /** Begins to watch, until `stop`. */
+  /** Starts polling, until `stop`. */
   async start(): Promise<void> {
     for (const { id, address } of this.nodes) {
       const limits = { dialTimeoutMs: 500, reconnectMsMax: 200, pingAfterMs: 500, pongTimeoutMs: 500 };
@@ -97,7 +99,7 @@ export class Observer {
     await this.watching;
   }
 
-  /** Who leads as far as anyone can see, in the highest term. */
+  /** The reachable node that claims leadership in the highest term. */
   get leader(): string | undefined {
     const leaders = [...this.latest.entries()].filter(
       ([, { reachable, role }]) => reachable && role === 'leader',
@@ -111,7 +113,7 @@ export class Observer {
     return this.latest.get(nodeId);
   }
 
-  /** A node told that from now on it follows this leader, or leads itself, or follows nobody. */
+  /** Records a node's report of a new leader: another node, itself, or none. */
   leaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
     if (this.stopping.signal.aborted) return;
     const nowNs = this.clock.nowNs();
@@ -121,14 +123,14 @@ export class Observer {
     }
   }
 
-  /** Whether a node answered a question asked after this time, and takes part fully. */
+  /** Whether the node's latest status was requested after `afterNs` and shows it as running. */
   isWhole(nodeId: string, afterNs: number): boolean {
     const report = this.latest.get(nodeId);
     const askedNs = this.latestAskedNs.get(nodeId) ?? 0;
     return askedNs > afterNs && report?.reachable === true && report.state === 'running';
   }
 
-  /** Why the nodes are not all in one state yet, in words; `undefined`: they are, and one of them leads. */
+  /** Why the nodes have not converged, or `undefined` if they all have the same state and a leader. */
   disagreement(): string | undefined {
     const reports = this.nodes.map(({ id }) => ({ id, report: this.latest.get(id) }));
     const missing = reports.filter(({ report }) => report?.reachable !== true);
@@ -207,7 +209,7 @@ export class Observer {
     this.leaderships.push({ term, node, fromNs: nowNs, toNs: nowNs });
   }
 
-  /** The node does not lead, or not in a term in which it was seen to. */
+  /** Ends the node's last recorded leadership. */
   private noteLoss(node: string, nowNs: number): void {
     const last = this.leaderships.findLast((leadership) => leadership.node === node);
     if (last !== undefined) last.lostNs ??= nowNs;
@@ -224,7 +226,7 @@ export class Observer {
     this.latestTroubles.set(node, trouble);
   }
 
-  /** The state after an index is one and the same on every node, now and for ever. */
+  /** The state hash at an index must be the same on every node and at all times. */
   private noteHash(node: string, { stateHash, stateHashIndex }: NodeReport): void {
     if (stateHash === undefined || stateHashIndex === undefined) return;
     const known = this.hashes.get(stateHashIndex);

@@ -1,5 +1,5 @@
-// Which faults stood in the way of a node that led, or wanted to: one that took hold of the node itself, or
-// those that together left it without a majority. A fault somewhere else explains nothing. Pure.
+// Determines which faults prevented a node from leading: a fault on the node itself, or several that together
+// cut it off from a majority. Other faults explain nothing. Pure.
 
 import { assertNever } from '../base/assert.js';
 import type { FaultRecord } from './faults/injector.js';
@@ -9,20 +9,20 @@ import type { ChaosEvidence } from './run.js';
 
 interface Obstacle {
   readonly fault: FaultRecord;
-  /** What it took hold of: a node, or the messages between two. */
+  /** The affected node, or the two ends of the affected link. */
   readonly on: readonly [node: string, other?: string];
   readonly fromNs: number;
-  /** When it was over: of a node, when that was first seen to take part again. */
+  /** When the effect ended. For a node, this is when it was first seen participating again. */
   readonly untilNs: number;
 }
 
-/** All arrives, if late: a leader may be lost over them, but they keep nobody from leading. */
+/** These faults only delay messages. They can depose a leader, but do not prevent a node from leading. */
 const delays: ReadonlySet<FaultName> = new Set(['slow', 'lossy']);
 
-/** By then whoever watches has looked at a node again. */
+/** The observer polls every node within this time. */
 const lookNs = 1e9;
 
-/** A node that is none of these does not vote, or does not answer. */
+/** A node in any other state does not vote or does not respond. */
 const takesPart: ReadonlySet<string> = new Set(['leader', 'follower', 'candidate', 'precandidate']);
 
 export class Obstacles {
@@ -42,13 +42,16 @@ export class Obstacles {
     this.obstacles = faults.filter(({ done }) => done === 'done').flatMap((fault) => this.obstaclesOf(fault));
   }
 
-  /** Those that overlap the time, for questions about moments of it. */
+  /** Selects the obstacles that overlap the period, for point-in-time queries. */
   within(fromNs: number, toNs: number): Moments {
     const near = this.obstacles.filter((obstacle) => obstacle.fromNs <= toNs && obstacle.untilNs >= fromNs);
     return new Moments(near, this.nodes, this.size);
   }
 
-  /** How long within the time the node gave no answer: while a fault held it, and without one. */
+  /**
+   * How long the node did not respond in the period: during a fault on it (`heldNs`) and otherwise
+   * (`freeNs`).
+   */
   silence(node: string, fromNs: number, toNs: number): { readonly heldNs: number; readonly freeNs: number } {
     const own = this.obstacles.filter(({ on }) => on[0] === node && on.length === 1);
     let [heldNs, freeNs] = [0, 0];
@@ -78,17 +81,17 @@ export class Obstacles {
     }
   }
 
-  /** When the node was first seen to take part from then on; never, when it was not. */
+  /** When the node was first seen participating after `afterNs`, or `Infinity`. */
   private backAt(node: string, afterNs: number): number {
     const back = this.phases.get(node)?.find(({ condition, fromNs, toNs }) => {
-      // The condition from before lasts until the next look.
+      // A phase from before the fault lasts until the next poll, and must not count.
       return takesPart.has(condition) && (fromNs >= afterNs || toNs > afterNs + lookNs);
     });
     return back === undefined ? Infinity : Math.max(afterNs, back.fromNs);
   }
 }
 
-/** The obstacles of some time, and what they meant at each moment of it. */
+/** The obstacles of one period, queried by point in time. */
 export class Moments {
   private readonly obstacles: readonly Obstacle[];
   private readonly nodes: readonly string[];
@@ -100,7 +103,9 @@ export class Moments {
     this.size = size;
   }
 
-  /** When something began or was over within the time, ascending, its two ends included. */
+  /**
+   * The times in the period at which an obstacle began or ended, ascending, including the period's bounds.
+   */
   turns(fromNs: number, toNs: number): number[] {
     const all = this.obstacles.flatMap((obstacle) => [obstacle.fromNs, obstacle.untilNs]);
     const inside = all.filter((ns) => ns > fromNs && ns < toNs);
@@ -108,8 +113,8 @@ export class Moments {
   }
 
   /**
-   * Faults because of which the node could not lead at that moment; empty when it could have. `afterNs`: how
-   * long a fault still counts after its end.
+   * The faults that prevented the node from leading at `atNs`, if any. A fault counts for `afterNs` after its
+   * end.
    */
   against(node: string, atNs: number, afterNs = 0): readonly FaultRecord[] {
     const active = this.obstacles.filter(
@@ -125,7 +130,7 @@ export class Moments {
     return this.size - lost.length >= majority ? [] : distinct(lost.flatMap(between));
   }
 
-  /** Faults because of which nobody could lead at that moment; empty when somebody could have. */
+  /** The faults that prevented every node from leading at `atNs`. Empty if some node could have led. */
   againstAll(atNs: number): readonly FaultRecord[] {
     const cuts = new Moments(
       this.obstacles.filter(({ fault }) => !delays.has(fault.kind)),

@@ -1,41 +1,40 @@
-// Orders and stock of a run, moved by transactions, and what must hold of them: at every revision what is
-// left and what is ordered come to the same, nothing is sold that was not there, and what was said to be done
-// is there in the end, once.
+// Checks the transaction workload. At every revision stock plus orders is constant and no stock is negative,
+// and in the end every acknowledged order was applied exactly once.
 
-/** Pieces of the goods of a run, in each of `goods`. Few, so that they run out. */
+/** The initial stock of each of `goods`. It is small, so that items sell out. */
 export const piecesOfEach = 20;
 export const goods = ['book', 'chair', 'lamp', 'pen'] as const;
 export const piecesInAll = goods.length * piecesOfEach;
 
 /** Times are nanoseconds since the run began. */
 export interface OrderRecord {
-  /** Who did it. */
+  /** The client. */
   readonly c: string;
-  /** `open`: the shop, once for all. `move`: a piece from one of the goods to another. */
+  /** `open` creates the stock, once. `move` moves one unit between goods. `look` reads stock and orders. */
   readonly op: 'open' | 'order' | 'cancel' | 'move' | 'look';
-  /** Of an order, given once in a run. */
+  /** The order ID, unique within a run. */
   readonly id?: string;
   readonly call: number;
   readonly ret: number;
-  /** `refused`: by a condition that did not hold. `fail`: it had no effect. */
+  /** `refused`: a condition was false. `fail`: an error, with no effect. */
   readonly out: 'done' | 'refused' | 'fail' | 'unknown';
-  /** What was there, all at one revision. */
+  /** What a `look` read, at a single revision. */
   readonly seen?: Shelves;
 }
 
 export interface Shelves {
-  /** What is left of each of the goods, in their order; empty before the shop is open. */
+  /** The stock of each of `goods`, in that order. Empty before the shop is opened. */
   readonly left: readonly number[];
-  /** How many orders there are. */
+  /** The number of orders. */
   readonly orders: number;
 }
 
-/** Once all is over. */
+/** The state after the run, with the IDs of all orders. */
 export interface FinalShelves extends Shelves {
   readonly ids: readonly string[];
 }
 
-/** What is wrong, in words; empty: all of it adds up. */
+/** Returns one message per violation. */
 export function checkOrders(records: readonly OrderRecord[], final: FinalShelves | undefined): string[] {
   const looks = records.flatMap(({ c, call, seen }) => {
     const problem = seen === undefined ? undefined : problemOf(seen);
@@ -50,7 +49,7 @@ export function checkOrders(records: readonly OrderRecord[], final: FinalShelves
   ];
 }
 
-/** How many revisions the store has of them: at least, and at most. */
+/** Lower and upper bounds on the number of revisions that these records created. */
 export function revisionsOf(records: readonly OrderRecord[]): {
   readonly least: number;
   readonly most: number;
@@ -75,7 +74,7 @@ function idsThatDiffer(records: readonly OrderRecord[], { ids }: FinalShelves): 
   const canceled = new Map<string, OrderRecord['out']>();
   for (const { op, id = '', out } of records) {
     if (op === 'order') ordered.set(id, out);
-    // What was done once stays so, whatever becomes of a second time.
+    // A successful cancellation stands, whatever the outcome of a second attempt.
     if (op === 'cancel' && canceled.get(id) !== 'done') canceled.set(id, out);
   }
   const problems = ids.filter((id) => !ordered.has(id)).map((id) => `nobody ordered ${id}`);

@@ -1,34 +1,33 @@
-// The plan of a chaos run: which fault begins when and lasts how long, drawn from a seed alone, so that the
-// same seed gives the same plan. Who is hit is named by role where the role is the point ("the leader"), and
-// otherwise drawn from the fault's own dice when it begins, because who leads is not known before.
+// The fault catalog, and the plan of a chaos run: the start and duration of each fault, derived only from a
+// seed. The plan names targets by role, because the leader is not known in advance. The actual nodes are
+// picked with the fault's own PRNG when it starts.
 
 import { Prng } from '../base/prng.js';
 
-/** `role`: whoever leads, one who does not, or anyone. More than one: what the cluster must survive too. */
+/** The target of a fault: one node, chosen by role, or several nodes. */
 export type Scope = 'leader' | 'follower' | 'any' | 'majority' | 'all';
 
 interface FaultKind {
-  /** In words, for people who have not seen it before. */
+  /** A short description for users. */
   readonly words: string;
   readonly group: 'process' | 'network' | 'clients' | 'disk';
-  /** How often, against the others; 0: once. */
+  /** The relative frequency. 0 means once per run. */
   readonly weight: number;
   /** Shortest and longest duration. */
   readonly ms: readonly [number, number];
   readonly scopes: readonly Scope[];
-  /** `all`: whatever the scope, it is about every node. */
+  /** `all`: the fault targets every node, regardless of its scope. */
   readonly victims: 'scope' | 'all';
-  /** `process`: no other fault may stop, pause or start the processes of its nodes meanwhile. */
+  /** `process`: while it is active, no other fault may stop, pause or start its nodes. */
   readonly holds: 'process' | 'nothing';
-  /** It takes away what was durable: of a minority at most. */
+  /** True if it destroys durable data, and so may affect at most a minority. */
   readonly damages: boolean;
-  /** It cannot be done to processes that belong to someone else: more than the clients' links. */
+  /** True if it needs more than the client links, and so cannot be used on an external cluster. */
   readonly needsOwnNodes: boolean;
 }
 
 /**
- * Every fault, by the name that `--faults` takes. One that is added does not compile before the injector
- * knows how to carry it out.
+ * Every fault, by the name that `--faults` takes. A new entry does not compile until the injector handles it.
  */
 export const faultKinds = {
   kill: {
@@ -268,22 +267,22 @@ export type FaultName = keyof typeof faultKinds;
 
 export const faultNames = Object.keys(faultKinds) as FaultName[];
 
-/** The cluster that they strike is gone, and another one begins with what is left: one of them, once. */
+/** Faults that destroy the cluster, which is then restored. A run has at most one. */
 export const fatalFaults: readonly FaultName[] = ['loss', 'rescue'];
 
-/** Those of a cluster with TLS. */
+/** Faults that need a cluster with TLS. */
 export const certifiedFaults: readonly FaultName[] = ['certificates'];
 
 /**
- * Without the fatal ones, over which acknowledged writes are gone, as they must be then, and without `rot`:
- * LevelDB checks what it reads, and ends the whole process over a table that contradicts itself, at every
- * start until somebody removes the store. Wrong answers there are none, but no recovery either.
+ * The defaults omit the fatal faults, which lose acknowledged writes by design. They also omit `rot`: LevelDB
+ * can abort the process on an inconsistent table, at every start until the store is deleted. That gives no
+ * wrong responses, but no recovery either.
  */
 export const defaultFaults: readonly FaultName[] = faultNames.filter(
   (name) => name !== 'rot' && !fatalFaults.includes(name) && !certifiedFaults.includes(name),
 );
 
-/** What can be done to a cluster whose processes belong to someone else: only the clients' links. */
+/** The faults that affect only client links, and so work on an external cluster. */
 export const clientSideFaults: readonly FaultName[] = faultNames.filter(
   (name) => !faultKinds[name].needsOwnNodes,
 );
@@ -296,7 +295,7 @@ export interface PlannedFault {
   readonly atMs: number;
   readonly durationMs: number;
   readonly scope: Scope;
-  /** Seed of what is decided only when the fault begins. */
+  /** The seed for choices that are made when the fault starts. */
   readonly dice: number;
 }
 
@@ -312,20 +311,20 @@ export interface PlanOptions {
   /** 0 .. 2^32-1. */
   readonly seed: number;
   readonly nodes: number;
-  /** Of the load, without start and healing. */
+  /** The duration of the load, excluding startup and healing. */
   readonly durationMs: number;
   /** Not empty. */
   readonly faults: readonly FaultName[];
 }
 
-/** Before the first fault, and between the last one's end and the end of the load. */
+/** The fault-free time at the start and at the end of the load. */
 const calmMs = 1_500;
 const gapMs = [500, 4_000] as const;
-/** Of the load: the part of it that has passed when a fatal fault strikes the first cluster. */
+/** The fraction of the load time after which the fatal fault starts. */
 const fatalShare = 0.4;
-/** What that takes, and a calm time after it. */
+/** The time reserved for the fatal fault and the recovery from it. */
 const fatalMs = 12_000;
-/** After so many faults the cluster gets a rest in which all can catch up. */
+/** After this many faults the plan pauses, so that all nodes can catch up. */
 const faultsPerSpell = 8;
 const restMs = 5_000;
 

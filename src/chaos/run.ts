@@ -1,7 +1,6 @@
-// One chaos run from the first process to the last: starts the nodes, loads them, carries out the plan,
-// heals, waits until all nodes are in one state, reads every key once more and stops everything. Collects
-// evidence and judges nothing. Must stop whatever it started, in order, however it ends; `interrupt` only
-// makes it shorter.
+// Drives one chaos run: starts the nodes and the load, executes the fault plan, heals, waits for convergence,
+// reads every key, and stops everything. It collects the evidence that `verdict.ts` checks. It stops every
+// process that it started, even after an error or `interrupt`.
 
 import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../client/index.js';
 import { assertNever } from '../base/assert.js';
@@ -36,71 +35,71 @@ export interface ChaosOptions {
   readonly plan: ChaosPlan;
   /** Ids of the load processes, for which `links` has proxies. */
   readonly loadIds: readonly string[];
-  /** Logical clients of all load processes together. */
+  /** The total number of logical clients across all load processes. */
   readonly clients: number;
-  /** Keys in use at one time. */
+  /** The number of keys in use at one time. */
   readonly keys: number;
   readonly keyPrefix: string;
   readonly nodes: readonly ObservedNode[];
   readonly links: Links;
-  /** With which clients connect: paths of files. */
+  /** The paths of the clients' TLS files. */
   readonly tls: TlsOptions | undefined;
-  /** `undefined`: the nodes run already and belong to someone else. */
+  /** `undefined` for an external cluster that is already running. */
   readonly control: NodeControl | undefined;
-  /** `undefined`: no other cluster follows. */
+  /** `undefined` if the run has no mirror. */
   readonly mirror: MirrorControl | undefined;
   readonly launchLoad: LaunchLoad;
   onOperations(operations: readonly HistoryOperation[]): void;
   onOrders(orders: readonly OrderRecord[]): void;
   onFault(record: FaultRecord): void;
-  /** What is being done now. */
+  /** Called with a description of each phase as it begins. */
   onPhase(words: string, isLoad?: boolean): void;
 }
 
 export type Convergence =
   | { readonly kind: 'converged'; readonly afterMs: number }
   | { readonly kind: 'not'; readonly reason: string }
-  /** The run was interrupted before. */
+  /** The run was interrupted first. */
   | { readonly kind: 'skipped' };
 
-/** All that is known after a run. Times are nanoseconds since it began. */
+/** Everything recorded during a run. Times are nanoseconds since it began. */
 export interface ChaosEvidence {
   readonly plan: ChaosPlan;
   readonly clients: number;
   readonly keys: number;
-  /** Those of the final read included, as client `final`. In the order in which they were reported. */
+  /** In the order reported. Includes the final reads, as client `final`. */
   readonly operations: readonly HistoryOperation[];
   /** In the order in which they were reported. */
   readonly orders: readonly OrderRecord[];
-  /** Of all watchers; of each in the order in which it was told. */
+  /** The records of all watchers, each watcher's in delivery order. */
   readonly watched: readonly WatchedRecord[];
-  /** Of all holders of the run's one lock. */
+  /** The records of all lock holders. */
   readonly held: readonly HeldRecord[];
-  /** Of all leaseholders. */
+  /** The records of all lease holders. */
   readonly leased: readonly LeasedRecord[];
-  /** Keys of leases that did not go after all faults were over; `undefined`: they could not be read. */
+  /** Lease keys that did not expire after the faults ended, or `undefined` if they could not be read. */
   readonly leasedKeysLeft: readonly string[] | undefined;
-  /** `undefined`: it could not be read. */
+  /** The shop's final state, or `undefined` if it could not be read. */
   readonly finalShelves: FinalShelves | undefined;
   readonly faults: readonly FaultRecord[];
-  /** All data of the cluster was lost, and it began again with a backup. */
+  /** Set if the cluster was lost and restored from a backup. */
   readonly loss?: Loss;
   readonly mirrored?: Mirrored;
   readonly phases: readonly NodePhase[];
   /** In the order in which they were noticed. */
   readonly leaderships: readonly Leadership[];
   readonly troubles: readonly Trouble[];
-  /** What the observer saw that must never be. */
+  /** The violations that the observer found. */
   readonly problems: readonly string[];
   readonly exits: readonly UnexpectedExit[];
   readonly noticed: readonly NoticedDamage[];
   readonly convergence: Convergence;
-  /** The store's revision in the end, when it was empty in the beginning and all nodes agree on it. */
+  /** The store's final revision. Set only if the store started empty and all nodes agree. */
   readonly finalRevision: number | undefined;
-  /** Keys that the final read did not get an answer for. */
+  /** Keys whose final read failed. */
   readonly unreadKeys: readonly string[];
   readonly interrupted: boolean;
-  /** Of a run that was interrupted: that a load process ended by itself, so that operations are missing. */
+  /** Set if a load process of an interrupted run exited unexpectedly, so that some operations are missing. */
   readonly lostLoad?: string;
   readonly loadFromNs: number;
   readonly loadToNs: number;
@@ -109,12 +108,15 @@ export interface ChaosEvidence {
 
 const formTimeoutMs = 60_000;
 const convergeTimeoutMs = 90_000;
-/** Many times the longest lease: its time stands still while a leader gets no processor, or there is none. */
+/**
+ * Many times the longest TTL, because leases do not expire while the leader is starved of CPU or there is
+ * none.
+ */
 const expiryTimeoutMs = 90_000;
-/** The longest operation, and what closing takes. */
+/** Covers the longest operation timeout plus closing the client. */
 const loadStopTimeoutMs = 12_000;
 const keyLifeMs = 12_000;
-/** What all clients together ask of a cluster that answers at once, about. */
+/** The approximate total request rate against a cluster that responds immediately. */
 export const operationsPerSecond = 400;
 export const finalClient = 'final';
 
@@ -122,7 +124,7 @@ export class ChaosRun {
   private readonly options: ChaosOptions;
   private readonly clock = new RunClock();
   private observer: Observer;
-  /** Who watched the nodes that are lost. */
+  /** The observer of the cluster before it was lost. */
   private earlier: Observer | undefined;
   private loss: Loss | undefined;
   private mirrored: Mirrored | undefined;
@@ -141,7 +143,7 @@ export class ChaosRun {
   private changing: Promise<unknown> = Promise.resolve();
   private readonly loads: LoadProcess[] = [];
   private loadProblem: string | undefined;
-  /** That a load process ended by itself; its last operations are missing. */
+  /** Set if a load process exited unexpectedly. Its last operations are missing. */
   private lostLoad: string | undefined;
   private isCutShort = false;
   private stopping = false;
@@ -166,20 +168,20 @@ export class ChaosRun {
     });
   }
 
-  /** What has been collected so far, in words. */
+  /** A progress line with the counts so far. */
   get progress(): string {
     const done = this.faults.filter((record) => record.done === 'done').length;
     const faults = `${done} of ${counted(this.options.plan.faults.length, 'fault')}`;
     return `${counted(this.operations.length, 'operation')}, ${faults}`;
   }
 
-  /** Ends the run early: `run` resolves soon, with what there is. */
+  /** Ends the run early. `run` resolves soon with the evidence so far. */
   interrupt(): void {
     this.isCutShort = true;
     this.endEarly();
   }
 
-  /** A node ended by itself. It is started again, so that the run goes on; the evidence keeps it. */
+  /** Records an unexpected exit of a node and restarts it, so that the run continues. */
   nodeEnded(exit: UnexpectedExit): void {
     this.exits.push(exit);
     void pause(500, this.interrupting.signal).then(() => {
@@ -187,17 +189,20 @@ export class ChaosRun {
     });
   }
 
-  /** A node said that it found its disk damaged. */
+  /** Records that a node reported disk corruption. */
   damageNoticed(nodeId: string): void {
     this.noticed.push({ nodeId, atNs: this.clock.nowNs() });
   }
 
-  /** A node said who leads, as far as it knows. */
+  /** Records a node's report of a new leader. */
   leaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
     this.observer.leaderChanged(nodeId, leaderId, term);
   }
 
-  /** What the lost nodes said of terms and states has nothing to do with what the next ones say. */
+  /**
+   * Starts a new observer, because the terms and hashes of the restored cluster are unrelated to those of the
+   * lost one.
+   */
   private noteLoss(loss: Loss): void {
     this.loss = loss;
     this.earlier = this.observer;
@@ -206,7 +211,9 @@ export class ChaosRun {
     this.changing = Promise.all([this.earlier.stop(), this.observer.start()]);
   }
 
-  /** Rejects with UNAVAILABLE when the cluster does not form, or a load process failed. */
+  /**
+   * Rejects with `UNAVAILABLE` if the cluster does not start, and with `INTERNAL` if a load process fails.
+   */
   async run(): Promise<ChaosEvidence> {
     const { plan, mirror, onPhase } = this.options;
     const { signal } = this.interrupting;
@@ -227,7 +234,7 @@ export class ChaosRun {
       const convergence = await this.converge();
       const unreadKeys = convergence.kind === 'skipped' ? [] : await this.readAll(convergence);
       if (convergence.kind === 'converged') await this.switchOver();
-      // A restored store has revisions of its own.
+      // A restore shifts revisions, so they no longer count the writes.
       const isOwn = this.options.control !== undefined && this.loss === undefined;
       const isCounted = convergence.kind === 'converged' && isOwn;
       const finalRevision = isCounted ? this.observer.report(this.firstNode)?.revision : undefined;
@@ -284,7 +291,7 @@ export class ChaosRun {
     throw new KvorumError('UNAVAILABLE', `the cluster was not ready after ${formTimeoutMs} ms: ${reason}`);
   }
 
-  /** Waits until all nodes are in one state; the reason why they are not when the time is over. */
+  /** Waits for the nodes to converge. On a timeout, returns the reason why they have not. */
   private async settle(timeoutMs: number): Promise<string | undefined> {
     const { signal } = this.interrupting;
     const endNs = this.clock.nowNs() + timeoutMs * 1e6;
@@ -368,15 +375,15 @@ export class ChaosRun {
     }
   }
 
-  /** Without all operations the history proves nothing. */
+  /** Fails the run, because an incomplete history proves nothing. */
   private fail(problem: string): void {
     this.loadProblem ??= problem;
     this.endEarly();
   }
 
   /**
-   * As `fail`, but not of a run that is cut short: whatever ends this process, such as a service manager, may
-   * end the load processes at the same moment, and then there is still something to judge.
+   * Like `fail`, unless the run is interrupted. A service manager that stops this process may stop the load
+   * processes at the same moment, and the evidence is then still worth checking.
    */
   private lose(words: string): void {
     this.lostLoad ??= words;
@@ -408,8 +415,8 @@ export class ChaosRun {
   }
 
   /**
-   * Reads every key that was ever written to; those that could not be read. A cluster that did not recover is
-   * given up at the first key that it does not answer for.
+   * Reads every key that the load used and returns those that could not be read. If the cluster did not
+   * converge, it gives up at the first failure.
    */
   private async readAll({ kind }: Convergence): Promise<string[]> {
     const { nodes, tls, keyPrefix, onPhase, onOperations } = this.options;

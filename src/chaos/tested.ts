@@ -1,5 +1,5 @@
-// How much a run tested: that nothing broke says little when hardly anything was asked or went wrong. What a
-// run should come to at least follows from its length and its plan. Judges no guarantee. Pure.
+// Measures the coverage of a run, because a pass means little if few operations or faults occurred. The
+// required minimums follow from the run's duration and plan. It checks no guarantee. Pure.
 
 import { figuresOf, type ChaosFigures } from './report/figures.js';
 import { leadershipOf, type LeaderChange, type LeaderGap, type LeadershipStory } from './leadership.js';
@@ -8,7 +8,7 @@ import { faultKinds, type PlannedFault } from './plan.js';
 import { operationsPerSecond, type ChaosEvidence } from './run.js';
 import { counted, duration, grouped, moment, percent } from './words.js';
 
-/** Something that a run should come to. */
+/** A count and its required minimum. */
 export interface Measure {
   readonly name: 'writes' | 'reads' | 'faults' | 'leader changes';
   readonly found: number;
@@ -17,23 +17,23 @@ export interface Measure {
 
 export interface TestedNode {
   readonly id: string;
-  /** Faults that were about it or its links to other nodes. */
+  /** The number of faults on this node or its peer links. */
   readonly faults: number;
-  /** How long it gave no answer since a fault held it, or had and it was not back yet. */
+  /** How long it did not respond during a fault on it, or while recovering from one. */
   readonly heldMs: number;
-  /** How long it gave no answer although no fault had taken hold of it. */
+  /** How long it did not respond without a fault on it. */
   readonly silentMs: number;
-  /** In words, what there is to explain of it; empty when nothing. */
+  /** Notes about anything unusual. May be empty. */
   readonly words: string;
 }
 
 export interface Tested {
-  /** False: that nothing broke is not to be relied on. */
+  /** False if the run did too little for a pass to be meaningful. */
   readonly isEnough: boolean;
-  /** One sentence. */
+  /** A short summary. */
   readonly words: string;
   readonly measures: readonly Measure[];
-  /** Share of the load's time in which somebody led, 0 .. 1. */
+  /** The fraction of the load time that had a leader, 0 to 1. */
   readonly ledShare: number;
   readonly gaps: readonly LeaderGap[];
   readonly leaderChanges: readonly LeaderChange[];
@@ -42,11 +42,14 @@ export interface Tested {
   readonly nodes: readonly TestedNode[];
 }
 
-/** Of what the load asks of a cluster that answers at once, half of it writes. */
+/** The required fraction of the nominal request rate, of which half are writes. */
 const answeredShareMin = 1 / 50;
-/** Some faults find no node that is free. */
+/** The required fraction of planned faults. Some are skipped because no node is available. */
 const faultsShareMin = 1 / 2;
-/** Of those that end the process of a leader, if there is one at that moment. */
+/**
+ * The required leader changes per fault that kills or stops the leader. There may be no leader at that
+ * moment.
+ */
 const changesShareMin = 1 / 4;
 
 export function testedOf(evidence: ChaosEvidence): Tested {
@@ -76,7 +79,7 @@ function measuresOf(
   figures: ChaosFigures,
   changes: number,
 ): Measure[] {
-  // One that was cut short is measured by what it had time for.
+  // An interrupted run is measured against its actual duration.
   const lengthMs = Math.min(plan.durationMs, (loadToNs - loadFromNs) / 1e6);
   const due = plan.faults.filter(({ atMs }) => atMs < lengthMs);
   const half = Math.max(1, Math.ceil((lengthMs / 1_000) * (operationsPerSecond / 2) * answeredShareMin));
@@ -94,7 +97,7 @@ function measuresOf(
   ];
 }
 
-// ---- in words
+// ---- descriptions
 
 function enoughWords(figures: ChaosFigures, story: LeadershipStory): string {
   const writes = counted(figures.acknowledgedWrites, 'write');
@@ -130,7 +133,7 @@ function littleWords(
   return `Too little was tested to rely on it: ${facts.join(', ')}. ${why}`;
 }
 
-/** Silence that is shorter is one question that was late. */
+/** A shorter silence is just one late status response. */
 const silentMsMin = 1_000;
 
 function nodesOf(evidence: ChaosEvidence): TestedNode[] {

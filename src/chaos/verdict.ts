@@ -1,6 +1,5 @@
-// The judgement of a chaos run: every check with its result in words, of all together the verdict, and beside
-// it how much was tested. A run passes only when every check could be made and held; what could not be
-// decided is never called good.
+// Runs every check on the evidence of a chaos run, and combines the results and the coverage into a verdict.
+// An undecided check never counts as a pass.
 
 import { assertNever } from '../base/assert.js';
 import type { ErrorCode } from '../base/errors.js';
@@ -23,31 +22,31 @@ import { counted, duration, grouped } from './words.js';
 
 export type CheckResult = 'holds' | 'violated' | 'undecided' | 'skipped';
 
-/** The check whose proofs are as small as can be. */
+/** The name of the only check whose proofs are minimal. */
 export const linearizableName = 'linearizable';
 
 export interface Check {
   readonly name: string;
-  /** What a violation would mean: a wrong answer, no answer in the end, or a process that ended. */
+  /** What a violation means: a wrong response, no recovery, or an unexpected process exit. */
   readonly about: 'safety' | 'liveness' | 'processes';
   readonly result: CheckResult;
-  /** What was found. */
+  /** A description of the result. */
   readonly words: string;
-  /** Of a violation, the few operations that prove it; empty where it is not about operations. */
+  /** The few operations that prove a violation. Empty if the check is not about operations. */
   readonly proof: readonly HistoryOperation[];
 }
 
 export interface Verdict {
-  /** `interrupted`: what there is holds, but the run was cut short. */
+  /** `interrupted`: no violation was found, but the run ended early. */
   readonly result: 'holds' | 'violated' | 'undecided' | 'interrupted';
-  /** One sentence. */
+  /** A one-sentence summary. */
   readonly words: string;
   readonly checks: readonly Check[];
-  /** What `holds` is worth. */
+  /** The coverage, which shows how meaningful a pass is. */
   readonly tested: Tested;
 }
 
-/** Keys of a run are retired before their histories grow; a search that takes longer than this is stuck. */
+/** Keys are retired before their histories grow long, so a search that takes longer than this is stuck. */
 const linearizabilityBudgetMs = 120_000;
 
 export function judge(evidence: ChaosEvidence): Verdict {
@@ -55,7 +54,7 @@ export function judge(evidence: ChaosEvidence): Verdict {
     found.map((check) => ({ ...check, about: kind }));
   const { loss } = evidence;
   const lives = loss === undefined ? undefined : livesOf(evidence.operations, loss);
-  // What was read in the end, and the store's own count, are of the second life.
+  // These checks use the history before the loss. The final reads belong to the restored cluster.
   const first = lives === undefined ? evidence : { ...evidence, operations: lives.first };
   const ofHistory = [
     ...[linearizability, revisions, exactlyOnce].map((check) => check(first)),
@@ -82,8 +81,8 @@ function hasAnswers({ operations }: ChaosEvidence): boolean {
 }
 
 /**
- * What holds of an empty history says nothing, and what is broken in one that lacks its last operations may
- * not be: the value that nobody wrote was perhaps written by one of them.
+ * Downgrades results that the history cannot support. A pass on an empty history is skipped. A violation in
+ * an incomplete history is undecided, because a missing operation may have written the unexplained value.
  */
 function withLimits(evidence: ChaosEvidence, check: Judged): Judged {
   const { lostLoad } = evidence;
@@ -165,7 +164,7 @@ function linearizability({ operations }: ChaosEvidence): Judged {
   }
 }
 
-/** The second opinion, by the revisions that answers name. */
+/** An independent check of linearizability, using the revisions in the responses. */
 function revisions({ operations }: ChaosEvidence): Judged {
   const words = 'every answer fits the revision that it names, and revisions respect real time';
   return judged('revisions', checkByRevisions(operations), words);
@@ -193,7 +192,7 @@ function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosE
   return { ...check, words: `${words}; the store counts ${more}` };
 }
 
-/** Against what was read when all faults were over. */
+/** Checks acknowledged writes against the final reads. */
 function durability({ operations, convergence, unreadKeys }: ChaosEvidence): Judged {
   const name = 'durable';
   const unread = new Set(unreadKeys);
@@ -211,7 +210,7 @@ function durability({ operations, convergence, unreadKeys }: ChaosEvidence): Jud
   return judged(name, checkDurability(earlier, final), words);
 }
 
-/** What the backup held is there after the loss, and goes on as one history. */
+/** Checks that the restored cluster has the backup's contents and continues that history. */
 function restored(evidence: ChaosEvidence, lives: Lives): Judged {
   const name = 'restored';
   const second = { ...evidence, operations: lives.second };
@@ -233,7 +232,7 @@ function judged(name: string, findings: readonly Finding[], words: string): Judg
   return { name, result: 'violated', words: `${first.id}: ${first.message}${more}`, proof: first.operations };
 }
 
-/** `problems`: at least one. */
+/** `problems` must not be empty. */
 function violatedBy(name: string, problems: readonly string[]): Judged {
   const more = problems.length === 1 ? '' : ` (and ${problems.length - 1} more)`;
   return { name, result: 'violated', words: `${problems[0]}${more}`, proof: [] };
@@ -256,7 +255,7 @@ function mirrored({ mirrored: end }: ChaosEvidence): Judged[] {
   return [{ name, result: 'holds', words, proof: [] }];
 }
 
-/** Several keys at once: what is taken from one is added to the other, at every revision. */
+/** Checks that multi-key transactions are atomic: stock and orders add up at every revision. */
 function transactions(
   { orders: given, finalShelves, lostLoad, loss }: ChaosEvidence,
   lives: Lives | undefined,
@@ -276,7 +275,9 @@ function transactions(
   return { name, result: 'holds', words, proof: [] };
 }
 
-/** Each watcher is told every change once and in order, over clients that end and nodes that fail. */
+/**
+ * Checks that each watcher receives every change once and in order, across client restarts and node failures.
+ */
 function watches({ watched, operations }: ChaosEvidence): Judged {
   const name = 'watches';
   const { problems, watchers, changes, expected, gone, delaysMs } = judgeWatched(
@@ -295,7 +296,7 @@ function watches({ watched, operations }: ChaosEvidence): Judged {
   return { name, result: 'holds', words, proof: [] };
 }
 
-/** Nobody has the lock while another one does, and nobody writes under it who has lost it. */
+/** Checks mutual exclusion, and that a former holder's guarded writes are rejected. */
 function locks({ held }: ChaosEvidence): Judged {
   const name = 'locks';
   const { problems, times, terms, writes, refused } = judgeHeld(held);
@@ -309,7 +310,7 @@ function locks({ held }: ChaosEvidence): Judged {
   return { name, result: 'holds', words, proof: [] };
 }
 
-/** The keys of a lease are there while its holder may count on them, go at once, and do not stay. */
+/** Checks that lease keys exist while the holder may rely on them, are deleted atomically, and expire. */
 function leases({ leased, leasedKeysLeft }: ChaosEvidence): Judged {
   const name = 'leases';
   const { problems, revoked, abandoned, looks, deletions } = judgeLeased(leased, leasedKeysLeft ?? []);
@@ -323,7 +324,7 @@ function leases({ leased, leasedKeysLeft }: ChaosEvidence): Judged {
   return { name, result: 'holds', words, proof: [] };
 }
 
-/** Equal states at equal indexes, and one leader per term, at every look. */
+/** Checks that every poll showed equal state hashes at equal indexes, and one leader per term. */
 function agreement({ problems, leaderships }: ChaosEvidence): Judged {
   const name = 'replicas agree';
   if (problems.length > 0) return { name, result: 'violated', words: problems.join('; '), proof: [] };
@@ -362,7 +363,7 @@ function convergence({ convergence: found, unreadKeys }: ChaosEvidence): Judged 
   }
 }
 
-/** Nodes end when they are killed, or told to, or when a full or rotten disk leaves them no choice. */
+/** Checks that nodes exit only when signaled, or because of a full disk or a corrupt table. */
 function processes({ exits, faults }: ChaosEvidence): Judged {
   const name = 'nodes stay up';
   const rotten = new Set(
@@ -381,7 +382,7 @@ function processes({ exits, faults }: ChaosEvidence): Judged {
   return { name, result: 'holds', words: `no node ended by itself${forced}`, proof: [] };
 }
 
-/** Synced bytes that have changed must be noticed by the node that reads them, however small the change. */
+/** Checks that a node detects every corruption of its synced log, however small. */
 function damage({ faults, noticed, interrupted }: ChaosEvidence): Judged[] {
   const name = 'damage is noticed';
   const done = faults.filter((fault) => fault.kind === 'damage' && fault.done === 'done');

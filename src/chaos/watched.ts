@@ -1,44 +1,44 @@
-// What watchers of a run were told, and what must hold of it: each change once, in order, and every write
-// that was acknowledged among them, but where history was gone. Pure.
+// Checks the events that watchers received: each change once and in order, including every acknowledged write
+// outside compacted ranges. Pure.
 
 import { assertNever } from '../base/assert.js';
 import type { HistoryOperation } from '../sim/history/file.js';
 
-/** In the order in which it came to its watcher, `c`. */
+/** The records of one watcher, `c`, are in delivery order. */
 export type WatchedRecord =
-  /** Everything behind the revision was to follow. */
+  /** The watch started after this revision. */
   | { readonly kind: 'begun'; readonly c: string; readonly rev: number }
   | {
       readonly kind: 'change';
       readonly c: string;
       readonly rev: number;
       readonly k: string;
-      /** null: deleted. */
+      /** `null` for a deletion. */
       readonly v: string | null;
       /** Nanoseconds since the run began. */
       readonly at: number;
     }
-  /** History through the revision was gone, and what there was then was told instead. */
+  /** History was compacted, and the watcher received the state at this revision instead (resync). */
   | { readonly kind: 'gone'; readonly c: string; readonly rev: number }
-  /** Everything through the revision was told when the watcher ended. */
+  /** The watcher stopped, having received everything up to this revision. */
   | { readonly kind: 'ended'; readonly c: string; readonly rev: number };
 
 type Change = Extract<WatchedRecord, { readonly kind: 'change' }>;
 
 export interface WatchedFacts {
-  /** What is wrong, in words; empty: nothing. */
+  /** One message per violation. */
   readonly problems: readonly string[];
   readonly watchers: number;
   readonly changes: number;
-  /** Acknowledged writes that a watcher had to be told of, and was. */
+  /** The number of acknowledged writes that watchers had to receive. */
   readonly expected: number;
-  /** How often history was gone. */
+  /** The number of resyncs. */
   readonly gone: number;
-  /** From the acknowledgement of a write until a watcher had it, ascending. */
+  /** The delays from a write's acknowledgement to its delivery, ascending. */
   readonly delaysMs: readonly number[];
 }
 
-/** `acknowledged`: all writes of the run that changed something. */
+/** `acknowledged` lists all writes of the run that changed something. */
 export function judgeWatched(
   records: readonly WatchedRecord[],
   acknowledged: readonly HistoryOperation[],
@@ -80,7 +80,7 @@ interface Story {
   readonly problems: readonly string[];
   /** By revision and key. */
   readonly changes: ReadonlyMap<string, Change>;
-  /** Whether the watcher had to be told of what the revision wrote. */
+  /** Whether the watcher had to receive the events of this revision. */
   covers(revision: number): boolean;
 }
 

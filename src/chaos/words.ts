@@ -1,4 +1,4 @@
-// Figures as people read them, the same in the page, in the summary of the command and in every reason. Pure.
+// Formats numbers and durations for the report, the CLI summary and messages. Pure.
 
 /** `12,345`. */
 export function grouped(value: number): string {
@@ -7,7 +7,7 @@ export function grouped(value: number): string {
     .replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-/** A time that passed, short: `820 ms`, `4.2 s`, `3 min 20 s`. */
+/** Formats a duration: `820 ms`, `4.2 s`, `3 min 20 s`. */
 export function duration(milliseconds: number): string {
   if (milliseconds < 0.995) return `${Math.round(milliseconds * 1_000)} µs`;
   if (milliseconds < 9.95) return `${milliseconds.toFixed(1)} ms`;
@@ -18,18 +18,18 @@ export function duration(milliseconds: number): string {
   return `${Math.floor(seconds / 60)} min${rest}`;
 }
 
-/** A moment of the run: `0:07`, `12:30`. */
+/** Formats a time within the run: `0:07`, `12:30`. */
 export function moment(milliseconds: number): string {
   const seconds = Math.max(0, Math.floor(milliseconds / 1_000));
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
 }
 
-/** The number and the word for it: `1 fault`, `3 faults`. */
+/** Formats a count with its noun: `1 fault`, `3 faults`. */
 export function counted(count: number, one: string, many = `${one}s`): string {
   return `${grouped(count)} ${count === 1 ? one : many}`;
 }
 
-/** A share of 0 .. 1: `42 %`. */
+/** Formats a fraction from 0 to 1: `42 %`. */
 export function percent(share: number): string {
   return `${Math.round(share * 100)} %`;
 }

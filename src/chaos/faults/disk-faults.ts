@@ -1,7 +1,6 @@
-// Faults of a killed node's disk, made in its real files. A torn tail touches only bytes after the last
-// completed sync, which a crash may lose; damage touches synced bytes, which no crash does, and which the
-// node must notice. Must never be done to a node that runs, and damage never in a way that no reader could
-// tell from a log that ends there.
+// Injects disk faults into a node's real files. A torn tail changes only bytes after the last completed sync,
+// which a crash may lose. Corruption changes synced bytes, which the node must detect. Files are modified
+// only while the node is down, and corruption must be distinguishable from the normal end of the log.
 
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, truncateSync } from 'node:fs';
 import { readFileSync, readSync, rmSync, statSync, writeFileSync, writeSync } from 'node:fs';
@@ -14,33 +13,33 @@ import {
   syncNoteName,
 } from '../../storage/disk/sync-notes.js';
 
-/** Where a node keeps its data, and the notes about it. */
+/** A node's data directory, and the directory of its sync notes. */
 export interface NodeFolders {
   readonly dataDirectory: string;
   readonly chaosFolder: string;
 }
 
-/** A segment of the log that holds something. */
+/** A non-empty WAL segment. */
 interface NotedSegment {
-  /** In the data folder. */
+  /** Relative to the data directory. */
   readonly path: string;
   readonly fullPath: string;
-  /** Everything below is durable. */
+  /** Every byte below this offset is durable. */
   readonly syncedBytes: number;
-  /** What was given to the system ends here. */
+  /** The end of the data that was handed to the operating system. */
   readonly writtenBytes: number;
   readonly changedAtMs: number;
 }
 
-/** Of the header of a segment: a segment without more holds nothing yet. */
+/** The size of a segment header. A segment of this size is empty. */
 const headerBytes = 4_096;
 const sectorBytes = 512;
-/** A write that had just begun when the machine stopped may have reached so far beyond what was noted. */
+/** A write in flight at the crash may have reached this far beyond the recorded offset. */
 const beginningWriteBytes = 16_384;
 
 /**
- * Loses, tears or garbles what the node had not synced when it was killed. What was done in words, or
- * `undefined` when the node has no log yet.
+ * Zeroes or garbles all or part of the data that the killed node had not synced. Returns a description, or
+ * `undefined` if the node has no log yet.
  */
 export function tearTail(folders: NodeFolders, dice: Prng): string | undefined {
   const newest = notedSegments(folders)[0];
@@ -55,7 +54,7 @@ export function tearTail(folders: NodeFolders, dice: Prng): string | undefined {
     const bytes = Buffer.alloc(to - from);
     readSync(file, bytes, 0, bytes.length, from);
     for (let at = 0; at < bytes.length;) {
-      // Sectors as the disk has them: what is synced in the first one stays.
+      // Work in disk sectors, but keep the synced part of the first one.
       const end = Math.min(bytes.length, at + sectorBytes - ((from + at) % sectorBytes));
       const whole = mode === 'lost' || mode === 'garbage';
       if (whole || dice.chance(0.5)) {
@@ -73,14 +72,15 @@ export function tearTail(folders: NodeFolders, dice: Prng): string | undefined {
 }
 
 /**
- * Flips a bit in the synced part of a segment, or cuts its file off before the synced end. What was done in
- * words, or `undefined` when there is not enough log to damage so that it can be noticed.
+ * Flips a bit in the synced part of a segment, or truncates the file before its synced end. Returns a
+ * description, or `undefined` if the log is too short for detectable corruption.
  */
 export function damageLog(folders: NodeFolders, dice: Prng): string | undefined {
   const segments = notedSegments(folders).filter(({ syncedBytes }) => syncedBytes > 4 * headerBytes);
   if (segments.length === 0) return undefined;
   const segment = dice.pick(segments);
-  // Only the first half: that a valid batch follows is how a reader tells damage from the end of the log.
+  // Stay in the first half: recovery distinguishes corruption from the end of the log by a valid batch after
+  // it.
   const at = dice.integer(headerBytes, headerBytes + Math.floor((segment.syncedBytes - headerBytes) / 2));
   const synced = `synced up to ${segment.syncedBytes}`;
   if (dice.chance(0.3)) {
@@ -91,8 +91,8 @@ export function damageLog(folders: NodeFolders, dice: Prng): string | undefined 
 }
 
 /**
- * Flips a bit of a table of the store. What was done in words, or `undefined` when there is no table. The
- * node notices it when it reads the place, which may be never.
+ * Flips a bit in a LevelDB table. Returns a description, or `undefined` if there is no table. The node
+ * detects it only if it reads that block.
  */
 export function rotStore({ dataDirectory }: NodeFolders, dice: Prng): string | undefined {
   const store = inUse(dataDirectory).store;
@@ -120,14 +120,12 @@ function flipBit(path: string, at: number, dice: Prng): string {
   }
 }
 
-/** From now on the node's log and new files get no space, or get it again. */
+/** Turns the simulated full disk on or off. It affects the node's log and new files. */
 export function setDiskFull({ chaosFolder }: NodeFolders, full: boolean): void {
   setMarker(join(chaosFolder, fullDiskMarker), full);
 }
 
-/**
- * From now on no sync of the node's log ends, or they do again: a kill then finds writes without their sync.
- */
+/** Blocks or unblocks the node's WAL syncs, so that a kill finds unsynced writes. */
 export function holdSyncs({ chaosFolder }: NodeFolders, hold: boolean): void {
   setMarker(join(chaosFolder, heldSyncsMarker), hold);
 }
@@ -137,7 +135,7 @@ function setMarker(path: string, present: boolean): void {
   else rmSync(path, { force: true });
 }
 
-/** Segments with content, the one written to last first. */
+/** The non-empty segments, most recently written first. */
 function notedSegments({ dataDirectory, chaosFolder }: NodeFolders): NotedSegment[] {
   const found: NotedSegment[] = [];
   const { log } = inUse(dataDirectory);
@@ -157,7 +155,10 @@ function notedSegments({ dataDirectory, chaosFolder }: NodeFolders): NotedSegmen
   return found.sort((a, b) => b.changedAtMs - a.changedAtMs);
 }
 
-/** As storage/folder/current.ts has it: others may wait to be removed, and nobody reads those any more. */
+/**
+ * The log and store directories in use, as `storage/folder/current.ts` records them. Any others await
+ * deletion and are never read.
+ */
 function inUse(dataDirectory: string): { readonly log: string; readonly store: string } {
   const path = join(dataDirectory, 'current.json');
   if (!existsSync(path)) return { log: 'wal', store: 'db' };

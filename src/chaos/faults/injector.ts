@@ -1,6 +1,6 @@
-// Carries out a plan of faults against real processes and real links, and writes down what was really done.
-// One fault at a time holds a node's process; a fault that finds no node left for it is skipped and says so.
-// Must never damage the disks of more than a minority at once, and leaves nothing broken behind after `heal`.
+// Executes a fault plan against real processes and links, and records what was actually done. Only one fault
+// at a time controls a node's process, and a fault with no available node is recorded as skipped. At most a
+// minority has corrupt disks at any time, and `heal` ends every fault.
 
 import { setMaxListeners } from 'node:events';
 import { assertNever } from '../../base/assert.js';
@@ -13,15 +13,15 @@ import { loseEverything, loseMajority, type Loss, type LossContext } from './los
 import { networkFault, type NetworkFault } from './network-faults.js';
 import { faultKinds, fatalFaults, type FaultName, type PlannedFault, type Scope } from '../plan.js';
 
-/** What became of a planned fault. One line of faults.jsonl. */
+/** The outcome of a planned fault: one line of faults.jsonl. */
 export interface FaultRecord {
   readonly id: number;
   readonly kind: FaultName;
-  /** The nodes it was about. */
+  /** The target nodes. */
   readonly nodes: readonly string[];
-  /** Pairs of nodes whose messages to each other it disturbed, whichever way. */
+  /** Pairs of nodes whose traffic was disturbed, in either direction. */
   readonly pairs: readonly (readonly [string, string])[];
-  /** What was done, in words. */
+  /** A description of what was done. */
   readonly words: string;
   readonly done: 'done' | 'skipped';
   readonly fromNs: number;
@@ -34,48 +34,51 @@ type Effect = Pick<FaultRecord, 'words'> & Partial<Pick<FaultRecord, 'pairs'>>;
 export interface InjectorOptions {
   readonly nodeIds: readonly string[];
   readonly clientIds: readonly string[];
-  /** `undefined`: the processes are someone else's. */
+  /** `undefined` for an external cluster, whose processes the run does not control. */
   readonly control: NodeControl | undefined;
   readonly links: Links;
   readonly clock: RunClock;
-  /** Who leads now, as far as is known. */
+  /** The current leader, if known. */
   leader(): string | undefined;
-  /** Whether a node was up and had all it needs to take part when it was last asked, after this time. */
+  /** Whether the node's latest status, requested after `afterNs`, showed it as a fully running member. */
   isWhole(nodeId: string, afterNs: number): boolean;
   onRecord(record: FaultRecord): void;
-  /** Every node is gone: those that come now know nothing of it. */
+  /** Called when all nodes are destroyed. The nodes that start afterwards form a new cluster. */
   onLoss(loss: Loss): void;
 }
 
-/** Between the two halves of flapping. */
+/** The range for the duration of each up or down phase of flapping. */
 const flapMs = [300, 2_500] as const;
-/** Between the last completed sync and the kill of a torn tail. */
+/** The range for the time between blocking syncs and the kill, in a torn-tail fault. */
 const heldMs = [5, 60] as const;
 
-/** In that time every node that is up has said how it is. */
+/** Long enough for every running node to report its status. */
 const wholeMs = 1_000;
 
-/** Nodes that another fault has just started need seconds on a busy machine, and only then elect a leader. */
+/** On a busy machine, nodes that another fault has just restarted need seconds before they elect a leader. */
 const leaderMsMax = 60_000;
 
-/** A new member that does not vote by then goes on trying; other faults may be in its way. */
+/**
+ * How long the fault waits for a new member to become a voter. Other faults may delay it, so it keeps trying
+ * afterwards.
+ */
 const joinMsMax = 60_000;
 
 export class Injector {
   private readonly options: InjectorOptions;
   private readonly stopping = new AbortController();
-  /** Nodes whose process a fault holds. */
+  /** Nodes whose process is controlled by an active fault. */
   private readonly held = new Set<string>();
-  /** Nodes whose synced data was damaged and that were not seen whole since, with the time it happened. */
+  /** Nodes that lost synced data and have not been seen healthy since, with the time of the loss. */
   private readonly damaged = new Map<string, number>();
 
   constructor(options: InjectorOptions) {
     this.options = options;
-    // Every fault under way waits on it.
+    // Every active fault listens to this signal.
     setMaxListeners(0, this.stopping.signal);
   }
 
-  /** Resolves when all faults are over, the last ones included, or `stop` was called. */
+  /** Resolves when all faults have ended, or after `stop`. */
   async run(faults: readonly PlannedFault[]): Promise<void> {
     const { signal } = this.stopping;
     const running: Promise<void>[] = [];
@@ -83,7 +86,7 @@ export class Injector {
     for (const fault of faults) {
       await pause(fault.atMs - (this.options.clock.nowNs() - startNs) / 1e6, signal);
       if (signal.aborted) break;
-      // It takes every node, and nothing may come in between.
+      // A fatal fault affects every node, so no other fault may overlap it.
       const isAlone = fatalFaults.includes(fault.kind);
       if (isAlone) await Promise.all(running);
       running.push(this.carryOut(fault));
@@ -92,12 +95,12 @@ export class Injector {
     await Promise.all(running);
   }
 
-  /** Ends faults under way early and begins no more; `run` resolves soon. */
+  /** Ends the active faults early and starts no more. `run` resolves soon after. */
   stop(): void {
     this.stopping.abort();
   }
 
-  /** Everything on: all links free, every disk with room, every process running. */
+  /** Restores all links and disks, and resumes or starts every process. */
   heal(): void {
     const { links, control } = this.options;
     links.heal();
@@ -160,7 +163,7 @@ export class Injector {
       case 'loss':
         return this.endCluster((context) => loseEverything(context, durationMs));
       case 'rescue':
-        // Whoever was in the way of another fault until now follows the leader again.
+        // Give nodes that other faults disturbed time to follow the leader again.
         await wait();
         return this.endCluster((context) => this.loseAllButSome(context, dice));
       case 'torn-tail':
@@ -200,10 +203,10 @@ export class Injector {
     }
   }
 
-  /** Takes members away, and puts new ones in their places. */
+  /** Replaces members with new, empty nodes. */
   private async exchange(nodes: readonly string[], dice: Prng, wait: () => Promise<void>): Promise<Effect> {
     const departure = dice.chance(0.5) ? 'lost' : 'removed';
-    // Until they vote again a majority depends on the others.
+    // Until they are voters again, the quorum depends on the other nodes.
     for (const node of nodes) this.damaged.set(node, Infinity);
     await this.each(nodes, (node, control) => control.takeAway(node.id, departure));
     await wait();
@@ -221,7 +224,7 @@ export class Injector {
     return { words: votes ? how : `${how}, which did not vote when this was over` };
   }
 
-  /** Nobody survives who may not have followed the leader. */
+  /** Destroys a majority. The survivors are chosen only from nodes that were healthy under a leader. */
   private async loseAllButSome(context: LossContext, dice: Prng): Promise<string | undefined> {
     const whole = await this.wholeUnderLeader();
     if (whole.length === 0) return undefined;
@@ -230,7 +233,7 @@ export class Injector {
     return loseMajority(context, whole);
   }
 
-  /** Waits until nodes are whole while one leads; none when the time or the run is over before. */
+  /** Waits for a leader and returns the healthy nodes. Returns none on a timeout or when the run stops. */
   private async wholeUnderLeader(): Promise<string[]> {
     const { nodeIds, clock, isWhole, leader } = this.options;
     const { signal } = this.stopping;
@@ -244,7 +247,7 @@ export class Injector {
     return [];
   }
 
-  /** What `strike` did, in words; the cluster is another one then. */
+  /** Runs `strike`, which replaces the cluster by a restored one, and returns its description. */
   private async endCluster(
     strike: (context: LossContext) => Promise<string | undefined>,
   ): Promise<Effect | undefined> {
@@ -259,7 +262,7 @@ export class Injector {
     return words === undefined ? undefined : { words };
   }
 
-  /** Kills the nodes, does something to their disks while they are down, and starts them again. */
+  /** Kills the nodes, modifies their files while they are down, and restarts them. */
   private async spoil(
     kind: keyof typeof spoilers,
     nodes: readonly string[],
@@ -268,7 +271,7 @@ export class Injector {
   ): Promise<Effect | undefined> {
     const words: string[] = [];
     if (kind === 'torn-tail') {
-      // So that there is something that was written and not synced.
+      // Make sure that some data is written but not synced.
       await this.each(nodes, (node) => holdSyncs(node, true));
       await pause(dice.integer(heldMs[0], heldMs[1]), this.stopping.signal);
     }
@@ -308,7 +311,7 @@ export class Injector {
     return { words, pairs };
   }
 
-  /** Of nodes; none where the links between them are not ours. */
+  /** The affected pairs of nodes. Empty for an external cluster, whose peer links are not proxied. */
   private pairs(touches: (from: string, to: string) => boolean): FaultRecord['pairs'] {
     const { nodeIds, control } = this.options;
     if (control === undefined) return [];
@@ -326,7 +329,7 @@ export class Injector {
     this.options.links.remove(rule);
   }
 
-  /** Does something to nodes whose processes are ours, at once. */
+  /** Runs an action on the nodes concurrently. Does nothing for an external cluster. */
   private async each(
     ids: readonly string[],
     run: (node: ChaosNode, control: NodeControl) => unknown,
@@ -337,7 +340,7 @@ export class Injector {
     await Promise.all(nodes.map((node) => run(node, control)));
   }
 
-  // ---- who is hit
+  // ---- target selection
 
   private chooseNodes(kind: FaultName, scope: Scope, dice: Prng): string[] {
     const { nodeIds } = this.options;
@@ -368,7 +371,7 @@ export class Injector {
     return nodeIds.filter(isFree);
   }
 
-  /** The one of that role if it is free, otherwise anyone who is. */
+  /** Picks an available node with the wanted role, or else any available node. */
   private one(scope: Scope, free: readonly string[], dice: Prng): string[] {
     if (free.length === 0) return [];
     const leader = this.options.leader();

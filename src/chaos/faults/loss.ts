@@ -1,8 +1,8 @@
-// The worst that can happen to a cluster while clients are at work: every machine is gone with its data, or
-// so many of them that the others can never decide anything again. What is left is a backup from a few
-// seconds before, or what one of the others has, and with it the cluster begins again at the same addresses.
-// Must never begin before every lease of the lost cluster is over: a lock's holder hears of the loss when he
-// reaches the new cluster, and until then believes that he has it.
+// The two disaster faults: under load, the cluster loses all its machines or its majority, permanently. It
+// restarts at the same addresses from a backup taken seconds earlier, or from a survivor's data.
+//
+// The restored cluster must not start until every lease of the old one has expired, because a lock holder
+// relies on its lock until then or until it reaches the new cluster.
 
 import { pause, type RunClock } from '../clock.js';
 import type { NodeControl } from '../control.js';
@@ -10,9 +10,9 @@ import { leaseTtlMsMax } from '../load/holder.js';
 import { counted } from '../words.js';
 
 export interface Loss {
-  /** The newest one in what the cluster began again with. */
+  /** The last revision of the backup that was restored. */
   readonly revision: number;
-  /** When no node was left, nanoseconds since the run began. */
+  /** When the last node was destroyed, in nanoseconds since the run began. */
   readonly lostNs: number;
 }
 
@@ -20,14 +20,17 @@ export interface LossContext {
   readonly control: NodeControl;
   readonly clock: RunClock;
   readonly signal: AbortSignal;
-  /** No node is left. */
+  /** Called when the last node is destroyed. */
   onLoss(loss: Loss): void;
 }
 
-/** A cluster that has not begun again by then goes on trying; the run sees in the end whether it has. */
+/**
+ * How long the fault waits for the restore. The nodes keep trying afterwards, and the end of the run checks
+ * that they succeeded.
+ */
 const restoreMsMax = 60_000;
 
-/** What was done, in words; `undefined`: the run ended before there was a backup. */
+/** Returns a description, or `undefined` if the run ended before a backup was saved. */
 export async function loseEverything(context: LossContext, afterMs: number): Promise<string | undefined> {
   const { control, signal } = context;
   const revision = await control.saveBackup(signal);
@@ -39,8 +42,8 @@ export async function loseEverything(context: LossContext, afterMs: number): Pro
 }
 
 /**
- * As `loseEverything`, of all but the survivors, which are a minority. They must have followed the leader:
- * what a deposed one wrote for itself would count as acknowledged.
+ * Like `loseEverything`, but restores from one of `survivors`, a minority. They must have been following the
+ * leader, or the uncommitted entries of a deposed leader would be restored as if committed.
  */
 export async function loseMajority(context: LossContext, survivors: readonly string[]): Promise<string> {
   const { control } = context;

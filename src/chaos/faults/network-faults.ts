@@ -1,5 +1,5 @@
-// What the faults of the network mean for each link: a planned fault and its victims become a rule.
-// Everything that is left open by the plan comes from the fault's own dice.
+// Turns a planned network fault and its target nodes into a rule for the links. Details that the plan leaves
+// open come from the fault's own PRNG.
 
 import { assertNever } from '../../base/assert.js';
 import type { Prng } from '../../base/prng.js';
@@ -14,14 +14,14 @@ export type NetworkFault = Extract<
 export interface NetworkSituation {
   /** All nodes. */
   readonly nodes: readonly string[];
-  /** All who dial from outside. */
+  /** All load processes. */
   readonly clients: readonly string[];
-  /** The nodes that the fault is about; not empty. */
+  /** The target nodes. Never empty. */
   readonly victims: readonly string[];
   readonly dice: Prng;
 }
 
-/** A rule, and what it does in words. */
+/** A link rule and its description. */
 export interface NetworkFaultEffect {
   readonly rule: LinkRule;
   readonly words: string;
@@ -88,7 +88,7 @@ function ring({ nodes, dice }: NetworkSituation): NetworkFaultEffect {
   const distance = (from: string, to: string): number =>
     (order.indexOf(to) - order.indexOf(from) + order.length) % order.length;
   const isNode = (id: string): boolean => order.includes(id);
-  // With three nodes everyone is everyone's neighbour: then one way round only.
+  // With three nodes every node neighbors every other, so allow only one direction around the ring.
   const reaches = (steps: number): boolean => steps === 1 || (order.length > 3 && steps === order.length - 1);
   return {
     rule: {

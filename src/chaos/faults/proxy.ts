@@ -1,18 +1,19 @@
-// One TCP proxy in front of one node, for one who dials it. Passes bytes on unchanged and in order, or holds
-// them back, slows them down, throws them away, resets the connections or takes no new ones. Must never
-// change a byte, and after bytes were thrown away never pass on later ones of the same connection: what is
-// lost in a stream ends the stream.
+// A TCP proxy between one dialer and one node. It forwards bytes in order, and can hold, delay, throttle or
+// drop them, reset connections or refuse new ones. It never alters a byte, and a connection that dropped
+// bytes never delivers later ones.
 
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Prng } from '../../base/prng.js';
 
 /** What happens to the bytes that flow in one direction of a link. */
 export interface Flow {
-  /** `hold`: nothing passes, nothing is lost, nobody is told. `drop`: what is sent is lost. */
+  /** `hold` silently buffers the bytes. `drop` discards them. */
   readonly mode: 'pass' | 'hold' | 'drop';
-  /** Added to every piece, and up to as much again at random. */
+  /** The delay of each chunk, plus random jitter of up to the same amount. */
   readonly delayMs: number;
-  /** How often a piece is taken for lost and sent again, 0 .. 1: all behind it waits `retransmitMs`. */
+  /**
+   * The probability, 0 to 1, that a chunk counts as lost. It and all later chunks then wait `retransmitMs`.
+   */
   readonly lossProbability: number;
   /** Infinity: not throttled. */
   readonly bytesPerSecond: number;
@@ -30,9 +31,9 @@ function isSameFlow(a: Flow, b: Flow): boolean {
   return isSamePace && a.mode === b.mode && a.lossProbability === b.lossProbability;
 }
 
-/** What a lost piece costs: the shortest retransmission timeout of Linux. */
+/** The delay of a lost chunk: the minimum retransmission timeout of Linux. */
 const retransmitMs = 200;
-/** Bytes held back per direction of a connection; then the sender is not read any more. */
+/** The buffer limit per direction of a connection. At the limit the proxy stops reading from the sender. */
 const heldBytesMax = 1_048_576;
 
 export interface ProxyTarget {
@@ -46,7 +47,7 @@ export class Proxy {
   private readonly server: Server;
   private readonly pairs = new Set<Pair>();
   private refusing = false;
-  /** From who dials to the node, and back. */
+  /** `forward` is from the dialer to the node. */
   private forward = freeFlow;
   private backward = freeFlow;
 
@@ -56,7 +57,7 @@ export class Proxy {
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
   }
 
-  /** Resolves with the port on loopback that it listens on. Rejects with the system's error. */
+  /** Listens on loopback and resolves with the port. Rejects with the system error. */
   listen(): Promise<number> {
     return new Promise((resolve, reject) => {
       this.server.once('error', reject);
@@ -68,7 +69,6 @@ export class Proxy {
     });
   }
 
-  /** Connections open now. */
   get openConnections(): number {
     return this.pairs.size;
   }
@@ -79,17 +79,17 @@ export class Proxy {
     for (const pair of this.pairs) pair.setFlows(forward, backward);
   }
 
-  /** New connections are answered by a reset; those that are open stay. */
+  /** While refusing, new connections are reset and open ones are kept. */
   setRefusing(refusing: boolean): void {
     this.refusing = refusing;
   }
 
-  /** Ends all connections with a reset, as a crashed machine or a middlebox does. */
+  /** Resets all connections, as a crashed machine or a middlebox does. */
   resetAll(): void {
     for (const pair of [...this.pairs]) pair.reset();
   }
 
-  /** Ends everything. Idempotent. */
+  /** Stops listening and resets all connections. Idempotent. */
   close(): void {
     this.server.close();
     this.resetAll();
@@ -108,7 +108,7 @@ export class Proxy {
   }
 }
 
-/** A connection to the proxy and the one that it opened to the node for it. */
+/** An incoming connection and the matching connection to the node. */
 class Pair {
   private readonly forward: Pipe;
   private readonly backward: Pipe;
@@ -146,12 +146,15 @@ class Pair {
 }
 
 interface Piece {
-  /** `end`: the source will send no more. `reset`: the source is gone. */
+  /** `end`: the source half-closed the connection. `reset`: the source failed. */
   readonly content: Buffer | 'end' | 'reset';
   dueMs: number;
 }
 
-/** One direction. Order: data, then `end` or `reset`; what is held back holds back all behind it. */
+/**
+ * One direction of a connection. Data, `end` and `reset` share one queue, so a delayed item delays all later
+ * ones.
+ */
 class Pipe {
   private readonly source: Socket;
   private readonly sink: Socket;
@@ -160,11 +163,11 @@ class Pipe {
   private flow = freeFlow;
   private readonly pieces: Piece[] = [];
   private heldBytes = 0;
-  /** Not before this time: pieces stay in order whatever their delay is. */
+  /** The due time of the last queued chunk. No later chunk is due earlier, which preserves the order. */
   private lastDueMs = 0;
   private timer: NodeJS.Timeout | undefined;
   private waitsForDrain = false;
-  /** Bytes of this connection were thrown away. */
+  /** True once this connection has dropped bytes. */
   private lossy = false;
 
   constructor(source: Socket, sink: Socket, prng: Prng, onBroken: () => void) {
@@ -174,7 +177,7 @@ class Pipe {
     this.onBroken = onBroken;
     source.on('data', (bytes: Buffer) => this.take(bytes));
     source.once('end', () => this.push('end'));
-    // Every error of a socket is followed by its close; only the close is passed on.
+    // A socket always closes after an error, so forward a reset in place of the error.
     source.on('error', () => this.push('reset'));
     sink.on('drain', () => {
       this.waitsForDrain = false;
@@ -190,7 +193,7 @@ class Pipe {
     }
     if (isSameFlow(flow, this.flow)) return;
     this.flow = flow;
-    // What waits has waited for the old flow.
+    // The delays of queued chunks came from the previous flow and no longer apply.
     this.lastDueMs = 0;
     for (const piece of this.pieces) piece.dueMs = 0;
     clearTimeout(this.timer);
@@ -269,8 +272,8 @@ class Pipe {
 }
 
 /**
- * Ends a socket with a reset where that is possible: not once it was told to end, because libuv then refuses,
- * and the handle would stay for ever.
+ * Resets a socket, or destroys it if a reset is not possible. After `end()` libuv refuses the reset, and the
+ * handle would leak.
  */
 function reset(socket: Socket): void {
   if (socket.connecting || socket.writableEnded || socket.writableLength > 0) socket.destroy();

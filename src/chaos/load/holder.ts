@@ -1,6 +1,5 @@
-// A holder of a load process: takes a lock that all holders of a run want, or is elected at its name; writes
-// under the guard of that, and lets it go. Must never report that it had the lock at a time at which it did
-// not look.
+// The lock workload: acquires the run's shared lock, or wins an election on its name, makes guarded writes,
+// and releases it. It reports holding the lock only at times when it checked that it did.
 
 import { connect, KvorumError, type KvorumClient, type Term, type TlsOptions } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
@@ -12,16 +11,16 @@ export interface HolderSettings {
   readonly name: string;
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
-  /** Of the lock and of what is written under it. */
+  /** The prefix of the lock and of the guarded key. */
   readonly keyPrefix: string;
 }
 
-/** What is done with a lock or in a term. */
+/** The work done while holding the lock or leading. */
 type Use = (term: Term) => Promise<void>;
 
-/** Of all leases of a run. */
+/** The TTLs of all leases in a run. */
 export const leaseTtlsMs = [1_500, 3_000];
-/** Nobody believes for longer that he has the lock, or a lease, when he hears nothing. */
+/** The longest time for which a disconnected client relies on a lock or lease. */
 export const leaseTtlMsMax = Math.max(...leaseTtlsMs);
 const holdMsMax = 1_500;
 const waitMs = 8_000;
@@ -66,7 +65,7 @@ export class Holder {
     let held: Omit<Extract<HeldRecord, { kind: 'held' }>, 'released'> | undefined;
     const use = async (term: Term): Promise<void> => {
       const [from, needed] = [this.clock.nowNs(), tries()];
-      // Asked after the clock: his process may have stood still since he was told.
+      // Check after reading the clock: the process may have stalled since it acquired the lock.
       if (!term.isHeld) return;
       const until = await this.work(client, term, from, stopping);
       held = { kind: 'held', c, token: term.token, from, until, tries: needed, isElected };
@@ -81,7 +80,7 @@ export class Holder {
     this.report(held === undefined ? { kind: 'missed', c, tries: tries() } : { ...held, released });
   }
 
-  /** Whether the cluster has acknowledged its end. */
+  /** Returns whether the cluster acknowledged the release. */
   private async lock(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: Use): Promise<boolean> {
     const lock = await client.lock(this.lockName, { ttlMs, waitMs, signal: stopping });
     await use(lock);
@@ -89,7 +88,7 @@ export class Holder {
     return true;
   }
 
-  /** For one term. An election does not tell whether its end was acknowledged. */
+  /** Leads for one term. An election does not report whether the resignation was acknowledged. */
   private async lead(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: Use): Promise<void> {
     const candidacy = new AbortController();
     const withdraw = (): void => candidacy.abort();
@@ -98,7 +97,7 @@ export class Holder {
     const serve = async (term: Term): Promise<void> => {
       clearTimeout(timer);
       await use(term);
-      // Or it would stand again when this term was lost.
+      // Otherwise the client would campaign again after losing this term.
       withdraw();
     };
     try {
@@ -113,7 +112,7 @@ export class Holder {
     return `${this.settings.keyPrefix}lock`;
   }
 
-  /** Until he lets go; gives when he last had it. */
+  /** Writes for a random time. Returns the last time at which the lock was known to be held. */
   private async work(client: KvorumClient, lock: Term, from: number, stopping: AbortSignal): Promise<number> {
     const { name: c, keyPrefix } = this.settings;
     const { token } = lock;
@@ -121,7 +120,7 @@ export class Holder {
     let until = from;
     while (!stopping.aborted && this.clock.nowNs() < endNs) {
       const nowNs = this.clock.nowNs();
-      // Asked after the clock: he had it at that moment for sure.
+      // Checking after reading the clock proves that the lock was held at `nowNs`.
       if (!lock.isHeld) return until;
       until = nowNs;
       try {

@@ -1,6 +1,6 @@
-// A leaseholder of a load process: is granted one lease after the other, writes keys under it, keeps it for a
-// while and looks whether they are there; then he revokes it, or abandons it. Must never report a lease as
-// alive for a read unless it still was after the answer.
+// The lease workload: repeatedly grants a lease, writes keys under it, renews it while reading the keys, then
+// revokes or abandons it. A read is reported as made under a live lease only if the lease was still alive
+// after the response.
 
 import { KvorumError, type CallOptions, type KvorumClient } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
@@ -10,7 +10,7 @@ import { leaseTtlsMs } from './holder.js';
 
 export interface LeaseholderSettings {
   readonly name: string;
-  /** Of all that is written under leases. */
+  /** The prefix of all keys written under leases. */
   readonly keyPrefix: string;
 }
 
@@ -21,18 +21,21 @@ export interface LeaseholderContext {
   report(record: LeasedRecord): void;
 }
 
-/** A lease, whoever keeps it. */
+/** A lease that is renewed by the client library or by hand. */
 interface Granted {
   readonly id: number;
   isAlive(): boolean;
-  /** Before each look: whether the holder goes on with it. */
+  /** Called before each read. Returns whether to keep using the lease. */
   goesOn(): Promise<boolean>;
-  /** Whether it was revoked. */
+  /** Stops using the lease. Returns whether it was revoked. */
   leave(): Promise<boolean>;
 }
 
 const lookEveryMs = 250;
-/** Of its time: a lease is kept for up to so long, and counted on for as much as the library does. */
+/**
+ * Multiples of the TTL: how long a lease is renewed at most, and how long it is relied on after a renewal (as
+ * in the client library).
+ */
 const keptPartMax = 1.5;
 const alivePart = 0.9;
 
@@ -50,7 +53,7 @@ export class Leaseholder {
     this.context = context;
   }
 
-  /** Until it is stopped. Never rejects for what a cluster may answer. */
+  /** Runs until stopped. Errors from the cluster never make it reject. */
   async run(): Promise<void> {
     const { clock, stopping } = this.context;
     while (!stopping.aborted) {
@@ -64,7 +67,7 @@ export class Leaseholder {
     }
   }
 
-  /** The library keeps it. */
+  /** Grants a lease that the client library renews. */
   private async toRevoke(ttlMs: number, keptUntilNs: number): Promise<Granted> {
     const { context } = this;
     const lease = await this.client.lease({ ttlMs, ...context.options() });
@@ -72,12 +75,15 @@ export class Leaseholder {
       id: lease.id,
       isAlive: () => lease.isAlive,
       goesOn: () => Promise.resolve(context.clock.nowNs() < keptUntilNs),
-      // One that was lost is left to the cluster, as by a process that was cut off.
+      // A lost lease is left to expire, as if its process were partitioned.
       leave: async () => lease.isAlive && (await isDone(lease.revoke(context.options()))),
     };
   }
 
-  /** Kept by hand, since the library never stops; then looked at for as long as it must last by itself. */
+  /**
+   * Grants a lease that is renewed by hand, because the library never stops renewing. Reads continue after
+   * the last renewal for as long as the lease must last.
+   */
   private async toAbandon(ttlMs: number, keptUntilNs: number): Promise<Granted> {
     const { client, context } = this;
     const { clock, stopping } = context;
@@ -91,7 +97,7 @@ export class Leaseholder {
         if (nowNs < keptUntilNs && (await isDone(client.keepLease(id, context.options())))) sentNs = nowNs;
         return true;
       },
-      // The run need not wait for the last one.
+      // Revoke the last lease, so that the run need not wait for it to expire.
       leave: async () => stopping.aborted && (await isDone(client.revokeLease(id, context.options()))),
     };
   }
@@ -128,8 +134,8 @@ export class Leaseholder {
   }
 
   /**
-   * By counts at one revision, which a restored cluster refuses. The histories of two keys could be told by
-   * two clusters, whose revisions differ.
+   * Finds the deletion revision and counts the keys around it. A restored cluster rejects counts at old
+   * revisions, whereas the histories of two keys could come from two clusters with different revisions.
    */
   private async deletionOf(prefix: string): Promise<LeasedRecord['deletion']> {
     const [last] = (await answerOf(this.client.history(`${prefix}0`, this.context.options()))) ?? [];
@@ -146,8 +152,8 @@ export class Leaseholder {
 }
 
 /**
- * When nobody keeps a lease any more: the keys that are still there after `waitMs`, none as soon as all are
- * gone. `undefined`: they could not be read.
+ * Waits for the keys of unrenewed leases to expire. Returns those left after `waitMs`, an empty list as soon
+ * as all are gone, or `undefined` if they could not be read.
  */
 export async function keysThatStay(
   client: KvorumClient,
@@ -165,7 +171,7 @@ export async function keysThatStay(
   return undefined;
 }
 
-/** `undefined`: there was none, or a refusal. */
+/** Returns `undefined` if the call fails with a `KvorumError`. */
 async function answerOf<T>(call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;

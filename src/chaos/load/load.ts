@@ -1,7 +1,6 @@
 // A load process: logical clients that write, read and delete a few hot keys through the public client
-// library, and write down what they asked and what they were told. Every value is written once in a whole
-// run. Must never record an operation as more certain than the library said: a write whose outcome is unknown
-// stays unknown, with the time at which its error came.
+// library, and record each request and response. Every written value is unique within the run. A write with
+// an unknown outcome is recorded as unknown, with the time of its error.
 
 import { setMaxListeners } from 'node:events';
 import { connect, ConflictError, KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
@@ -19,19 +18,17 @@ import { Leaseholder } from './leaseholder.js';
 import { ShopClient } from './shop.js';
 import { Watcher } from './watcher.js';
 
-/**
- * How long an operation may take is drawn from these: short ones give unknown outcomes, long ones retries.
- */
+/** Each operation picks one of these timeouts. Short ones produce unknown outcomes, and long ones retries. */
 const timeoutsMs = [400, 1_500, 4_000, 8_000];
 const patientTimeoutsMs = [30_000];
 /** Operations are reported this often. */
 const reportIntervalMs = 100;
-/** Of the one client of each process that buys, between two operations, on average. */
+/** The average pause between two operations of the process's shop client. */
 const shopPauseMs = 60;
 
 type Unsettled = Omit<HistoryOperation, 'c' | 'call' | 'ret' | 'out'>;
 
-/** Runs the load until it is stopped; resolves when all has been reported and the client is closed. */
+/** `run` resolves after `stop`, once everything is reported and the client is closed. */
 export class Load {
   private readonly settings: LoadSettings;
   private readonly report: (report: LoadReport) => void;
@@ -48,7 +45,7 @@ export class Load {
     this.settings = settings;
     this.report = report;
     this.clock = new RunClock(BigInt(settings.clockBase));
-    // Every client waits on them, and there may be many.
+    // Every logical client listens to these signals.
     setMaxListeners(0, this.stopping.signal, this.giveUp.signal);
   }
 
@@ -71,7 +68,7 @@ export class Load {
     }
   }
 
-  /** `atOnce`: calls under way are given up too; their outcome is then unknown. */
+  /** With `atOnce`, calls in flight are aborted too, and their outcome is unknown. */
   stop(atOnce: boolean): void {
     this.stopping.abort();
     if (atOnce) this.giveUp.abort();
@@ -193,13 +190,13 @@ interface LogicalContext {
   ): Promise<T | undefined>;
 }
 
-/** One thread of control: what it has seen is what its conditions are about. */
+/** A sequential client. Its conditional writes are based on its own earlier reads. */
 class LogicalClient {
   private readonly client: KvorumClient;
   private readonly name: string;
   private readonly prng: Prng;
   private readonly context: LogicalContext;
-  /** The last one seen: its conditions may be out of date by the time they are used. */
+  /** The last entry read. It may be stale by the time a condition uses it. */
   private seen: { readonly key: string; readonly entry: Entry } | undefined;
   private writes = 0;
 
@@ -210,7 +207,7 @@ class LogicalClient {
     this.context = context;
   }
 
-  /** One operation. Never rejects for what a cluster may answer. */
+  /** Performs one operation. Errors from the cluster never make it reject. */
   async step(): Promise<void> {
     const { prng, seen } = this;
     const dice = prng.fraction();
@@ -252,7 +249,7 @@ class LogicalClient {
     });
   }
 
-  /** Only over the entry, or, without one, only if the key is absent. */
+  /** Writes only if the key is unchanged since `entry`, or, without an entry, only if the key is absent. */
   private async putIf(key: string, entry: Entry | undefined): Promise<void> {
     const v = this.nextValue;
     const exp = entry?.text() ?? null;
@@ -282,7 +279,7 @@ class LogicalClient {
     });
   }
 
-  /** A conflict is an answer: the condition was judged, against what the error carries. */
+  /** Records a conflict as a failed condition, together with the current value from the error. */
   private async judged(
     run: () => Promise<HistoryOutcome>,
   ): Promise<{ readonly out: HistoryOutcome; readonly value: undefined }> {
@@ -297,7 +294,7 @@ class LogicalClient {
   }
 }
 
-/** What was found, as a history tells it. */
+/** Converts an entry to the fields of a history outcome. */
 export function describe(entry: Entry | undefined): { v: string | null; mod?: number; ver: number } {
   if (entry === undefined) return { v: null, ver: 0 };
   return { v: entry.text(), mod: entry.modRevision, ver: entry.version };

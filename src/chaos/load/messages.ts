@@ -1,5 +1,4 @@
-// What a chaos run and its load processes say to each other, over the channel that ties a child process to
-// its parent. Plain data: it is serialized as JSON on the way.
+// The IPC messages between a chaos run and its load processes. They are serialized as JSON.
 
 import type { TlsOptions } from '../../client/index.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
@@ -9,45 +8,48 @@ import type { OrderRecord } from '../orders.js';
 import type { WatchedRecord } from '../watched.js';
 
 export interface LoadSettings {
-  /** Of this process; its clients are called `<id>.1`, `<id>.2`, … */
+  /** The ID of this process. Its clients are named `<id>.1`, `<id>.2`, … */
   readonly id: string;
-  /** Where it reaches each node: the proxies in front of them. */
+  /** The addresses of its proxies, one per node. */
   readonly endpoints: readonly string[];
-  /** With which it connects: paths of files. */
+  /** The paths of its TLS files. */
   readonly tls: TlsOptions | undefined;
-  /** No fault of the run may make a request fail: so none is given up early on purpose. Default false. */
+  /** Use only long timeouts, for runs whose faults must not fail any request. Default false. */
   readonly isPatient?: boolean;
-  /** Logical clients, each of which does one thing at a time. 1 or more. */
+  /** The number of logical clients, each with one operation in flight. At least 1. */
   readonly clients: number;
   readonly seed: number;
   /** `RunClock.baseText`. */
   readonly clockBase: string;
-  /** All keys begin with this. */
+  /** The prefix of all keys. */
   readonly keyPrefix: string;
-  /** Keys in use at one time. 1 or more. */
+  /** The number of keys in use at one time. At least 1. */
   readonly keys: number;
-  /** Then other keys take their place, so that the history of each stays short enough to be checked whole. */
+  /** Keys are replaced after this time, so that each key's history stays short enough to check in full. */
   readonly keyLifeMs: number;
   /** Average pause of a logical client between two operations. */
   readonly pauseMs: number;
-  /** History may be compacted: the cluster is of this run. */
+  /** Whether the load may compact history. True only if the run owns the cluster. */
   readonly compacts: boolean;
 }
 
 export type LoadCommand =
   | { readonly kind: 'start'; readonly settings: LoadSettings }
-  /** Processes that are under SIGSTOP and cannot see that the parent is gone: then wake them. */
+  /**
+   * The processes stopped with SIGSTOP. They cannot notice that the parent has exited, so the load process
+   * must then resume them.
+   */
   | { readonly kind: 'paused'; readonly pids: readonly number[] }
-  /** Begin nothing new, report what is under way when it ends, and end. `atOnce`: give it up. */
+  /** Start no new operation, report those in flight when they finish, and exit. `atOnce` aborts them. */
   | { readonly kind: 'stop'; readonly atOnce: boolean };
 
 export type LoadReport =
-  /** The process listens. */
+  /** The process is ready for commands. */
   | { readonly kind: 'ready' }
   | { readonly kind: 'operations'; readonly operations: readonly HistoryOperation[] }
   | { readonly kind: 'orders'; readonly orders: readonly OrderRecord[] }
   | { readonly kind: 'watched'; readonly watched: readonly WatchedRecord[] }
   | { readonly kind: 'held'; readonly held: readonly HeldRecord[] }
   | { readonly kind: 'leased'; readonly leased: readonly LeasedRecord[] }
-  /** An error that is not kvorum's: a bug, which the run must not hide. */
+  /** An error other than a `KvorumError`. It is a bug, and the run must not hide it. */
   | { readonly kind: 'failed'; readonly message: string };

@@ -1,5 +1,5 @@
-// One client that buys and gives back, by transactions over several keys, and looks whether all of it adds
-// up. Must never record an operation as more certain than the library said.
+// The transaction workload: a shop client that places and cancels orders with multi-key transactions, and
+// reads stock and orders for the audit. An unknown outcome is always recorded as unknown.
 
 import {
   KvorumError,
@@ -14,9 +14,9 @@ import { goods, piecesOfEach, type FinalShelves, type OrderRecord, type Shelves 
 
 export interface ShopSettings {
   readonly name: string;
-  /** All keys begin with this. */
+  /** The prefix of all keys. */
   readonly keyPrefix: string;
-  /** History may be forgotten: the cluster is of this run. */
+  /** Whether it may compact history. True only if the run owns the cluster. */
   readonly compacts: boolean;
 }
 
@@ -28,10 +28,10 @@ const refused: Outcome = { out: 'refused' };
 const outcomes = {
   none: 'fail',
   unknown: 'unknown',
-  // Only its answer is gone.
+  // The write was applied, and only its response was lost.
   applied: 'done',
 } as const satisfies Record<KvorumError['outcome'], OrderRecord['out']>;
-/** So much of history stays when one of them forgets the rest. */
+/** The number of revisions that a compaction keeps. */
 const keptRevisions = 200;
 
 export class ShopClient {
@@ -59,7 +59,7 @@ export class ShopClient {
     this.report = (record) => context.report(record);
   }
 
-  /** One operation. Never rejects for what a cluster may answer. */
+  /** Performs one operation. Errors from the cluster never make it reject. */
   async step(): Promise<void> {
     if (!this.isOpen) return this.open();
     const dice = this.prng.fraction();
@@ -101,7 +101,7 @@ export class ShopClient {
     this.isOpen = out === 'done' || out === 'refused';
   }
 
-  /** In one message, or by a function that reads first. */
+  /** Places an order with either a single `txn` or a read-then-write `transact`. */
   private async order(): Promise<void> {
     const good = this.prng.pick(goods);
     const id = `${this.settings.name}/${++this.count}`;
@@ -124,7 +124,7 @@ export class ShopClient {
     return this.client.transact((scope) => orderWithin(scope, keys, good), this.optionsOfCall());
   }
 
-  /** Takes a piece and does the rest, if there is one. */
+  /** If the item is in stock, decrements it and applies `rest`. */
   private async takeFrom(good: Good, rest: readonly WriteStep[]): Promise<boolean> {
     const stock = this.keyOf(good);
     const { succeeded } = await this.client.txn(
@@ -177,7 +177,10 @@ export class ShopClient {
   }
 }
 
-/** The transaction of `examples/orders/ordering.js`, as a test makes sure. Whether there was a piece. */
+/**
+ * The same transaction as `examples/orders/ordering.js`, which a test verifies. Returns whether the item was
+ * in stock.
+ */
 export async function orderWithin(
   scope: TransactionScope,
   keys: { readonly stock: string; readonly order: string },
@@ -190,7 +193,7 @@ export async function orderWithin(
   return true;
 }
 
-/** Stock, and the number of orders at the same revision. */
+/** Reads the stock and the number of orders at one revision. */
 async function look(
   client: KvorumClient,
   keyPrefix: string,
@@ -204,7 +207,7 @@ async function look(
   return { seen: { left, orders }, revision };
 }
 
-/** When nobody buys any more. */
+/** Reads the final stock and orders, after the load has stopped. */
 export async function lookOnceMore(
   client: KvorumClient,
   keyPrefix: string,

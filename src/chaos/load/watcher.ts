@@ -1,6 +1,5 @@
-// A watcher of a load process: it is told every change of the run's keys, and goes on in another client
-// again and again from where it was, as a process does that is started anew. Must never report what it has
-// not read.
+// The watch workload: watches all keys of the run, and repeatedly resumes from its position with a new
+// client, like a restarted process. It reports only events that it has read.
 
 import {
   connect,
@@ -19,14 +18,14 @@ export interface WatcherSettings {
   readonly name: string;
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
-  /** Of the keys that are watched. */
+  /** The watched prefix. */
   readonly keyPrefix: string;
 }
 
 const lifeMsMax = 10_000;
-/** What is new when the load ends is waited for this long. */
+/** How long it waits for the remaining events when the load ends. */
 const lastMsMax = 8_000;
-/** Between two tries to reach a cluster that does not answer. */
+/** The pause before a retry when the cluster does not respond. */
 const againMs = 200;
 const lookMs = 50;
 
@@ -36,7 +35,7 @@ export class Watcher {
   private readonly clock: RunClock;
   private readonly report: (record: WatchedRecord) => void;
   private position: WatchPosition | undefined;
-  /** Everything through here was read. */
+  /** Every event up to this revision has been read. */
   private told = 0;
 
   constructor(
@@ -50,7 +49,7 @@ export class Watcher {
     this.report = (record) => context.report(record);
   }
 
-  /** Resolves soon after `stopping`, when everything until then was told; at once after `giveUp`. */
+  /** Resolves after `stopping` once it has caught up, or immediately after `giveUp`. */
   async run(stopping: AbortSignal, giveUp: AbortSignal): Promise<void> {
     while (!stopping.aborted) {
       await this.live(async (client) => {
@@ -68,7 +67,7 @@ export class Watcher {
     this.report({ kind: 'ended', c: this.settings.name, rev: this.told });
   }
 
-  /** What a cluster under faults may answer ends the client, and nothing else. */
+  /** Runs `use` with a new client. An error from the cluster ends only that client. */
   private async live(use: (client: KvorumClient) => Promise<void>): Promise<void> {
     const { endpoints, tls } = this.settings;
     const client = await connect({ endpoints, tls: readAgain(tls), endpointsOnly: true, lazy: true });
@@ -90,18 +89,18 @@ export class Watcher {
     return { revision };
   }
 
-  /** Until the signal, or until everything through a revision was told. */
+  /** Reads until the signal is aborted or every event up to `through` has arrived. */
   private async read(client: KvorumClient, signal: AbortSignal, through = Infinity): Promise<void> {
     const { keyPrefix: prefix } = this.settings;
     if (this.told >= through) return;
     const watch = client.watch({ prefix, startAfter: this.position, signal });
-    // The newest revisions may be of other keys.
+    // The latest revisions may belong to other keys, and then produce no event.
     const timer = setInterval(() => {
       if (watch.status.revision >= through) watch.close();
     }, lookMs);
     try {
       for await (const batch of watch) {
-        // What has arrived and was not read is lost with the process.
+        // As in a crash, events that arrived but were not read are lost.
         if (signal.aborted) return;
         this.take(batch);
       }

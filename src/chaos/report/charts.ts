@@ -1,6 +1,6 @@
-// The still pictures of the report: throughput, latency and who led when, over the time of the load, with the
-// faults as bands behind them. Shapes are SVG that stretches with the page, words are HTML beside them, so
-// that both are readable at any width. Needs no script.
+// The report's static charts: throughput, latency and leadership over time, with faults as background bands.
+// The shapes are SVG that stretches with the page and the labels are HTML, so both are readable at any width.
+// They need no script.
 
 import { assertNever } from '../../base/assert.js';
 import { finalClient, type ChaosEvidence } from '../run.js';
@@ -10,7 +10,7 @@ import { escapeHtml } from './html.js';
 import { shortLabels } from './labels.js';
 import { faultKinds } from '../plan.js';
 
-/** All shapes are drawn on a field of this size and stretched. */
+/** The SVG view box, which is stretched to the page. */
 const width = 1_000;
 const height = 160;
 const binsMax = 300;
@@ -34,7 +34,7 @@ export function renderCharts(evidence: ChaosEvidence): string {
   return [throughput(evidence, scale), latency(evidence, scale), leaders(evidence)].join('\n');
 }
 
-/** Operations by the time at which they were answered. */
+/** Groups operations by response time. */
 function binsOf({ operations, loadFromNs, loadToNs }: ChaosEvidence): Scale {
   const totalMs = Math.max(1, (loadToNs - loadFromNs) / 1e6);
   const binMs = Math.max(250, Math.ceil(totalMs / binsMax / 250) * 250);
@@ -174,17 +174,17 @@ function leaders(evidence: ChaosEvidence): string {
   });
 }
 
-// ---- what they share
+// ---- shared helpers
 
 interface Figure {
   readonly title: string;
   readonly legend: readonly (readonly [type: string, words: string])[];
-  /** For those who do not see it. */
+  /** The text for screen readers. */
   readonly label: string;
   readonly evidence: ChaosEvidence;
   readonly totalMs: number;
   readonly shapes: string;
-  /** On the left side: share of the height from the top, and the words. */
+  /** The y-axis labels, each with its position as a fraction of the height from the top. */
   readonly marks: readonly (readonly [share: number, words: string])[];
 }
 
@@ -220,7 +220,7 @@ function faultBands({ faults, loadFromNs }: ChaosEvidence, totalMs: number): str
     .join('');
 }
 
-/** About eight moments, at round numbers of seconds. */
+/** About eight x-axis ticks, at round numbers of seconds. */
 function timeTicks(totalMs: number): number[] {
   const steps = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1_200, 1_800, 3_600, 7_200, 14_400];
   const step = (steps.find((seconds) => totalMs / 1_000 / seconds <= 8) ?? 28_800) * 1_000;
@@ -233,12 +233,12 @@ function niceTop(value: number): number {
   return factor * power;
 }
 
-/** A filled shape under steps. */
+/** The path of the filled area under a step line. */
 function area(heights: readonly number[]): string {
   return `M0 ${height}${steps(heights).replace(/M/g, 'L')}L${width} ${height}Z`;
 }
 
-/** One level step per bin; a gap where there is none. */
+/** The path of a step line with one step per bin, and a gap for each empty bin. */
 function steps(heights: readonly (number | undefined)[]): string {
   const wide = width / heights.length;
   let broken = true;

@@ -1,7 +1,5 @@
-// What the report's timeline draws, small enough to stand in the page: operations as numbers, in lanes by
-// client. When there are too many, every so manieth of the plainly successful ones stays, and of the others
-// too where even they are too many; the page says so. The format is read by chaos/report/script.ts, nothing
-// else.
+// Encodes the operations of a run compactly for the report's timeline (see `timeline-format.ts`). If there
+// are too many, it samples the successful ones first and the others only if necessary, and the page says so.
 
 import type { HistoryOperation } from '../../sim/history/file.js';
 import { faultKinds } from '../plan.js';
@@ -12,12 +10,15 @@ import type { TimelineData } from './timeline-format.js';
 export const operationKinds = ['get', 'put', 'delete', 'cas', 'txn'] as const;
 const operationStatuses = ['ok', 'fail', 'unknown'] as const;
 const proofFlag = 64;
-/** More would make the page heavier than what it shows is worth: about ten bytes each. */
+/** Limits the page size. An operation takes about ten bytes. */
 const operationsMax = 250_000;
-/** What there always is room for, so that a run in which hardly anything succeeded still shows what did. */
+/**
+ * The share of the limit reserved for successful operations, so that they stay visible in a run where most
+ * failed.
+ */
 const successesMin = 50_000;
 
-/** Operations of the proof are all there, and beyond the bound. */
+/** The operations in `proof` are always included, even beyond the limit. */
 export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<HistoryOperation>): TimelineData {
   const { loadFromNs, loadToNs, endNs } = evidence;
   const ms = (ns: number): number => Math.round((ns - loadFromNs) / 1e3) / 1e3;
@@ -45,7 +46,7 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
   };
 }
 
-/** What the timeline leaves out, as a sentence that follows others; empty when it has everything. */
+/** A sentence about the sampling, with a leading space. Empty if every operation is shown. */
 export function leftOutWords({ oneIn, othersOneIn }: Thinning): string {
   const shown = [
     ...(oneIn === 1 ? [] : [`one in ${oneIn} of the successful ones`]),
@@ -56,7 +57,10 @@ export function leftOutWords({ oneIn, othersOneIn }: Thinning): string {
 
 type Thinning = Pick<TimelineData, 'oneIn' | 'othersOneIn'>;
 
-/** What went wrong tells more: it is thinned only when it leaves no room for what went well. */
+/**
+ * Failed and unknown operations are more informative, so they are sampled only if they would crowd out the
+ * successful ones.
+ */
 function thinningOf(operations: readonly HistoryOperation[]): Thinning {
   const plain = operations.filter(({ out }) => out.st === 'ok').length;
   const others = operations.length - plain;
@@ -68,7 +72,9 @@ function oneInFor(count: number, room: number): number {
   return Math.max(1, Math.ceil(count / Math.max(1, room)));
 }
 
-/** By client in natural order, the final reader last; each by call. */
+/**
+ * Groups operations by client, in natural order with the final reader last. Each lane is sorted by call time.
+ */
 function lanesOf(
   operations: readonly HistoryOperation[],
   { oneIn, othersOneIn }: Thinning,
@@ -123,7 +129,7 @@ function encode(
   return Buffer.from(bytes).toString('base64');
 }
 
-/** `chaos/x/3/1` and `chaos/x/4/2` as `3/1` and `4/2`. */
+/** Strips the common key prefix: `chaos/x/3/1` and `chaos/x/4/2` become `3/1` and `4/2`. */
 function withoutCommonFolder(keys: readonly string[]): string[] {
   let common = keys[0] ?? '';
   for (const key of keys) while (!key.startsWith(common)) common = common.slice(0, -1);

@@ -1,5 +1,5 @@
-// The figures of a chaos run, from its evidence alone: how much was done, what became of it, how fast, and
-// how long nothing went through. One pass over the operations; nothing here judges.
+// Computes the statistics of a chaos run: operation counts, outcomes, latencies and the longest write outage.
+// It checks no guarantee.
 
 import type { HistoryKind, HistoryOperation } from '../../sim/history/file.js';
 import { finalClient, type ChaosEvidence } from '../run.js';
@@ -7,25 +7,25 @@ import { finalClient, type ChaosEvidence } from '../run.js';
 export interface ChaosFigures {
   readonly operations: number;
   readonly ok: number;
-  /** Refused, or a condition that did not hold: certainly without effect. */
+  /** Operations that certainly had no effect: rejected, or with a false condition. */
   readonly failed: number;
   readonly unknown: number;
-  /** Those that changed something. */
+  /** Counts only writes that changed something. */
   readonly acknowledgedWrites: number;
-  /** Of the load, as all that follows: the final reads are not among them. */
+  /** This and the following fields exclude the final reads. */
   readonly acknowledgedReads: number;
   /** `cas` is a write with a condition. */
   readonly acknowledgedByKind: Readonly<Partial<Record<HistoryKind, number>>>;
-  /** Writes with a condition that did not hold, since somebody else had written. */
+  /** Conditional writes that failed because another client had written. */
   readonly conflicts: number;
-  /** Writes that were asked of one leader and acknowledged by another: the client tried again. */
+  /** Acknowledged writes that were in flight during a leader change. */
   readonly carriedOver: number;
   readonly clients: number;
   readonly keys: number;
   readonly loadSeconds: number;
   readonly faultsDone: number;
   readonly faultsSkipped: number;
-  /** By name, most first; only those done. */
+  /** Counts of the injected faults, most frequent first. */
   readonly faultsByKind: readonly (readonly [kind: string, count: number])[];
   /** The longest time in which no write of any client was acknowledged, and when it began. */
   readonly longestGapMs: number;
@@ -96,10 +96,10 @@ export function figuresOf(evidence: ChaosEvidence): ChaosFigures {
   };
 }
 
-/** One that was under way when another leader began. */
+/** Counts the acknowledged writes that were in flight when a new leader appeared. */
 function carriedOver({ operations, leaderships }: ChaosEvidence): number {
   const begins = leaderships.map(({ fromNs }) => fromNs).sort((a, b) => a - b);
-  // The first one took over from nobody.
+  // The first leader is not a leader change.
   begins.shift();
   const beginsAfter = (ns: number): number => {
     let [low, high] = [0, begins.length];
@@ -116,7 +116,7 @@ function carriedOver({ operations, leaderships }: ChaosEvidence): number {
   }).length;
 }
 
-/** Of ascending values; 0 for none. */
+/** `sorted` is ascending. Returns 0 if it is empty. */
 export function percentile(sorted: ArrayLike<number>, share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
 }

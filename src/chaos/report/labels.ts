@@ -1,10 +1,10 @@
-// Names of nodes as they stand beside a drawing, where a phone has room for a few letters: what all of them
-// have in common is left out, so that what tells them apart stays. The whole name stands elsewhere. Pure.
+// Shortens node names for chart axes, where a phone screen fits only a few characters. It drops the prefix
+// and suffix that all names share. Pure.
 
-/** Letters for which there is room beside a drawing that is 360 pixels wide. */
+/** The number of characters that fit beside a chart 360 pixels wide. */
 const lettersMax = 6;
 
-/** In the order of the names, all different when the names are. */
+/** Returns one label per name, in order. Distinct names get distinct labels. */
 export function shortLabels(names: readonly string[]): string[] {
   const isShort = (labels: readonly string[]): boolean =>
     labels.every((label) => [...label].length <= lettersMax);
@@ -19,7 +19,7 @@ export function shortLabels(names: readonly string[]): string[] {
     : names.map((_, position) => `no. ${position + 1}`);
 }
 
-/** How much all names begin and end with, never all of a name. */
+/** The lengths of the common prefix and suffix. They never cover a whole name. */
 function commonEnds(names: readonly string[]): [start: number, end: number] {
   const [first = ''] = names;
   const shortest = Math.min(...names.map(({ length }) => length));

@@ -1,5 +1,5 @@
-// The proof of a violation as a person can follow it: the few operations that cannot be explained together,
-// in the order in which they were asked, over the time that they took. Pure.
+// Renders the proof of a violation: the few operations that contradict each other, as bars in call order and
+// as a table. Pure.
 
 import { assertNever } from '../../base/assert.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
@@ -9,7 +9,7 @@ import { escapeHtml } from './html.js';
 import { finalClient } from '../run.js';
 import { linearizableName, type Check } from '../verdict.js';
 
-/** A section per check that has a proof; empty text when none has. `loadFromNs`: what the page calls 0:00. */
+/** Renders one section per violated check that has a proof. `loadFromNs` is shown as 0:00. */
 export function renderProofs(checks: readonly Check[], loadFromNs: number): string {
   return checks
     .filter(({ result, proof }) => result === 'violated' && proof.length > 0)
@@ -60,7 +60,7 @@ function renderRow(operation: HistoryOperation, loadFromNs: number): string {
 <td class="number">${((call - loadFromNs) / 1e9).toFixed(6)} s</td><td class="number">${took}</td></tr>`;
 }
 
-/** The question in words. */
+/** Describes the request. */
 function asked({ op, k, v, exp }: HistoryOperation): string {
   const key = quote(k);
   switch (op) {
@@ -79,7 +79,7 @@ function asked({ op, k, v, exp }: HistoryOperation): string {
   }
 }
 
-/** The answer in words. */
+/** Describes the response. */
 function answered({ op, out }: HistoryOperation): string {
   const revision = out.rev === undefined ? '' : ` at revision ${out.rev}`;
   if (out.st === 'unknown') return 'unknown: it may have happened';

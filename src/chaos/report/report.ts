@@ -1,6 +1,6 @@
-// The report of a chaos run: one HTML file that needs nothing else, for people who were not there. First the
-// verdict in words, then the figures, what is wrong if anything is, the timeline, the charts, every check and
-// every fault. Must load nothing from anywhere, and take every text that came from outside through html.ts.
+// Renders the report of a chaos run as one self-contained HTML file: verdict, statistics, proofs of
+// violations, timeline, charts, checks and faults. The page loads no resources, and all untrusted text is
+// escaped by `html.ts`.
 
 import { readFileSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
@@ -19,7 +19,7 @@ import type { ChaosEvidence } from '../run.js';
 import type { Tested } from '../tested.js';
 import type { Check, CheckResult, Verdict } from '../verdict.js';
 
-/** Nothing but what stands in the page. */
+/** The content security policy allows only inline style and script. */
 const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string {
@@ -80,7 +80,7 @@ function renderHead(evidence: ChaosEvidence, verdict: Verdict, figures: ChaosFig
 </header>`;
 }
 
-/** The run in a few sentences. */
+/** Summarizes the run in a few sentences. */
 function storyOf({ plan, convergence }: ChaosEvidence, figures: ChaosFigures): string {
   const load =
     figures.loadSeconds === 0

@@ -1,5 +1,5 @@
-// The looks of the report, as one style sheet in the page. Colours are named by what they mean and given
-// twice, for light and for dark; the timeline's script reads the same names. Must load nothing.
+// The report's inline style sheet. Colors are named by meaning, with a light and a dark value, and
+// `timeline.js` reads the same names. It must not load any resource.
 
 export const reportStyle = `
 :root{color-scheme:light dark;--paper:#fcfcfb;--card:#f3f3f1;--ink:#1b1d20;--soft:#5b6068;--line:#dcdcd8;

@@ -1,5 +1,5 @@
-// The part of the report that says how much was tested: what a run should come to and did, why leaders
-// changed and were missing, and what there is to explain of each node.
+// Renders the report's coverage section: actual and required counts, the reasons for leader changes and
+// leaderless periods, and notes on each node.
 
 import type { LeaderChange, LeaderGap } from '../leadership.js';
 import type { Measure, Tested, TestedNode } from '../tested.js';
@@ -7,7 +7,7 @@ import { counted, duration, grouped, moment, percent } from '../words.js';
 import type { ChaosFigures } from './figures.js';
 import { escapeHtml } from './html.js';
 
-/** `loadFromNs`: what the page calls 0:00. */
+/** `loadFromNs` is shown as 0:00. */
 export function renderTested(tested: Tested, figures: ChaosFigures, loadFromNs: number): string {
   const at = (ns: number): string => moment((ns - loadFromNs) / 1e6);
   const { leaderChanges, gaps, nodes, ledShare, measures } = tested;
