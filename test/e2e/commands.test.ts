@@ -445,7 +445,7 @@ describe('wrong input', () => {
     expect(code, stderr).toBe(2);
     expect(stdout).toBe('');
     expect(stderr).not.toBe('');
-    expect(stderr).not.toContain('    at ');
+    expect(stderr).not.toMatch(/^ {4}at /m);
   });
 
   test('a key or a value over its limit, which the message names', async () => {

@@ -112,7 +112,7 @@ export function unrepairable(damage: Damage, isMember: boolean): KvorumError {
   const why = isMember ? 'the cluster has no other member' : 'this node is not a member of a cluster yet';
   return new KvorumError(
     'CORRUPT',
-    `${damage.message}; no peer can repair it because ${why}: restore the data directory, or replace the node`,
+    `${damage.message}; no peer can repair the damaged data because ${why}: restore the data directory, or replace the node`,
     { details: { ...damage } },
   );
 }
