@@ -88,7 +88,7 @@ export class Executor {
       : undefined;
     if (verdict === 'execute') {
       scope.change.begin(run);
-      const known = defined(session, 'the session of a command that is executed');
+      const known = defined(session, 'the session of an executed command');
       if (isHeld) return this.write(run, command, rule, known);
       const refusal = scope.change.result('GUARD_FAILED', 0);
       sessions.keep(known, stamp.sequence, refusal);

@@ -109,7 +109,7 @@ export class Layers {
 
   /** Freezes the active memtable and starts a new one. No flush may be in progress. */
   freeze(): Layer {
-    assert(this.frozenLayer === undefined, 'a group is frozen while another one is being written');
+    assert(this.frozenLayer === undefined, 'cannot freeze a memtable while a flush is in progress');
     this.frozenLayer = this.activeLayer;
     this.activeLayer = new Layer(this.spareBlocks);
     this.layers.unshift(this.activeLayer);
@@ -118,7 +118,7 @@ export class Layers {
 
   /** Records that the frozen memtable's batch is durable. */
   resolve(): void {
-    assert(this.frozenLayer !== undefined, 'a write resolved but no group was frozen');
+    assert(this.frozenLayer !== undefined, 'a flush completed but no memtable was frozen');
     this.neededBefore.push(this.nextHold);
     this.frozenLayer = undefined;
     this.dropUnneeded();

@@ -70,7 +70,7 @@ export const recordKinds = {
     encode: encodeVersion,
     decode: (storeKey, record) => {
       const place = placeOf(storeKey);
-      if (place === undefined) throw corrupt(storeKey, 'is not of history');
+      if (place === undefined) throw corrupt(storeKey, 'is not a history record');
       return decodeVersion(record, undefined, place.revision, place.sub);
     },
   },

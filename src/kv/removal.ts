@@ -76,7 +76,7 @@ export class Removal {
 
   /** Collects the next batch. `done` gets CORRUPT or a store error. */
   gather(done: Done): void {
-    assert(this.isDue, 'nothing is to be removed from the store');
+    assert(this.isDue, 'garbage collection is not due');
     this.gathering = true;
     const slice: Slice = { through: this.gone, superseded: [], deletions: [], notes: [] };
     this.readNotes(slice, this.compactedRevision(), (error) => {
@@ -92,7 +92,7 @@ export class Removal {
    */
   take(): Iterable<StoreOperation> {
     const { slice, gone } = this;
-    assert(slice !== undefined, 'nothing was gathered to be removed');
+    assert(slice !== undefined, 'no garbage collection batch was gathered');
     const isEmpty = slice.superseded.length === 0 && slice.deletions.length === 0;
     // A restore or an interrupted removal may have left gaps beyond this slice.
     const begun = Math.max(this.stored.begun, slice.through);
@@ -103,7 +103,7 @@ export class Removal {
 
   /** Records that the batch is durable. */
   written(): void {
-    assert(this.slice !== undefined, 'a removal ended that was not begun');
+    assert(this.slice !== undefined, 'a garbage collection batch completed but none was started');
     this.gone = this.slice.through;
     this.slice = undefined;
   }

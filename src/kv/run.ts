@@ -73,7 +73,7 @@ export function beginRun(entry: EntryToApply, base: EntryBase): Run {
     effects.number(clusterTimeMs).number(wallTimeMs);
   }
   if (entry.formatLevel !== undefined) {
-    assert(index === 1, () => `entry ${index} names the first format level, which only the formation does`);
+    assert(index === 1, () => `entry ${index} sets the initial format level, which only entry 1 may do`);
     formatLevel = entry.formatLevel;
     effects.number(formatLevel);
   }
@@ -95,10 +95,10 @@ export function beginRun(entry: EntryToApply, base: EntryBase): Run {
 /** Supplies the records that the entry waits for. Throws CORRUPT. */
 export function provideTo(run: Run, range: StoreRange, records: readonly StoreRecord[]): void {
   const { load, needed } = run;
-  assert(load !== undefined && needed !== undefined, () => `entry ${run.index} waits for no range`);
+  assert(load !== undefined && needed !== undefined, () => `entry ${run.index} is not waiting for a range`);
   assert(
     needed.start === range.start && needed.end === range.end && needed.limit === range.limit,
-    () => `entry ${run.index} waits for another range than the one provided`,
+    () => `entry ${run.index} is waiting for a different range than the one provided`,
   );
   run.needed = undefined;
   load.provide(needed, records);

@@ -314,7 +314,7 @@ export class StateMachine {
 
   /** A session's slot, for the responses to the last applied entry; `undefined` if it has none. */
   slotOf(sessionId: SessionId): SessionSlot | undefined {
-    assert(this.run === undefined, 'a slot is asked for while an entry is applied in part');
+    assert(this.run === undefined, 'cannot look up a slot while an entry is partly applied');
     return this.tables.sessions.slotOf(sessionId);
   }
 
@@ -423,7 +423,7 @@ export class StateMachine {
    * applied. The records are generated lazily, but later entries do not affect them.
    */
   freeze(): Iterable<StoreOperation> | undefined {
-    assert(this.run === undefined, 'a group would end within an entry');
+    assert(this.run === undefined, 'cannot flush while an entry is partly applied');
     if (this.visibleIndex === this.frozenIndex) return undefined;
     const layer = this.layers.freeze();
     const operations: StoreOperation[] = [];
@@ -473,7 +473,7 @@ export class StateMachine {
     if (applied === undefined) {
       if (hasState) throw corrupt(appliedKey, 'is missing although there is data');
     } else {
-      checkKnownLevel(applied.formatLevel, this.software, 'the store is of');
+      checkKnownLevel(applied.formatLevel, this.software, 'the store has');
       this.visibleIndex = applied.appliedIndex;
       this.visibleTerm = applied.term;
       this.visibleRevision = applied.revision;
@@ -508,7 +508,7 @@ export class StateMachine {
       const found = last === undefined ? 0 : placeOf(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
       if (mayEndGap(revision)) return done(undefined);
-      done(corrupt(appliedKey, `is of revision ${revision}, but history ends at ${found}`));
+      done(corrupt(appliedKey, `has revision ${revision}, but history ends at ${found}`));
     });
   }
 
@@ -527,7 +527,7 @@ export class StateMachine {
       () => `entry ${entry.index} is applied after ${this.visibleIndex}, not after ${entry.index - 1}`,
     );
     if (entry.formatLevel !== undefined) {
-      checkKnownLevel(entry.formatLevel, this.software, 'the cluster was formed at');
+      checkKnownLevel(entry.formatLevel, this.software, 'the cluster was bootstrapped at');
     }
     return beginRun(entry, {
       clusterTimeMs: this.visibleClusterTimeMs,

@@ -131,7 +131,7 @@ it('a page that is cut, changed, or has a lease that does not belong there is da
     encodePage([...deadlines].reverse()),
     encodePage([{ id: 8, deadlineMs: 1 }]),
   ];
-  for (const record of damaged) expect(() => leaseRecord.decode(key, record)).toThrow(/of the store/);
-  expect(() => leaseRecord.decode(`${key}x`, page)).toThrow(/names no page/);
-  expect(() => new LeaseTable().restore(key, page)).toThrow(/lease 7, which is not there/);
+  for (const record of damaged) expect(() => leaseRecord.decode(key, record)).toThrow(/^store record /);
+  expect(() => leaseRecord.decode(`${key}x`, page)).toThrow(/invalid key for a deadline page/);
+  expect(() => new LeaseTable().restore(key, page)).toThrow(/lease 7, which does not exist/);
 });

@@ -77,7 +77,7 @@ describe('the format level of the state', () => {
     expect([again.machine.formatLevel, again.machine.stateHash]).toEqual([2, high.machine.stateHash]);
     expect(() => {
       low.machine.applyEntry({ index: 2, term: 1, times: undefined, commands: [], formatLevel: 2 });
-    }).toThrow(/only the formation/);
+    }).toThrow(/only entry 1/);
   });
 
   it('is raised, within the entry, and never goes down', () => {
@@ -197,7 +197,7 @@ describe('older software', () => {
     node.write();
     const error = errorOf(() => new Node(first, node.store));
     expect(error.code).toBe('FORMAT');
-    expect(error.message).toMatch(/the store is of format level 2; .* knows 1: upgrade this node/);
+    expect(error.message).toMatch(/the store has format level 2; .* knows 1: upgrade this node/);
     expect(error.details).toEqual({ formatLevel: 2, formatLevelMax: 1 });
     const applied = decodeApplied(node.store.records.get(appliedKey) ?? new Uint8Array(0));
     node.store.records.set(appliedKey, encodeApplied({ ...applied, formatLevel: 1 }));
@@ -210,7 +210,7 @@ describe('older software', () => {
     node.form(1);
     const error = errorOf(() => node.apply(raise(2)));
     expect(error.code).toBe('FORMAT');
-    expect(error.message).toMatch(/the log goes to format level 2/);
+    expect(error.message).toMatch(/the log upgrades to format level 2/);
     expect(node.machine.formatLevel).toBe(1);
   });
 

@@ -79,10 +79,10 @@ describe('groups', () => {
     bench.run(put('a', '1'));
     bench.machine.freeze();
     bench.run(put('a', '2'));
-    expect(() => bench.machine.freeze()).toThrow(/while another one is being written/);
+    expect(() => bench.machine.freeze()).toThrow(/while a flush is in progress/);
     bench.machine.writeResolved();
     expect(bench.machine.durableAppliedIndex).toBe(1);
-    expect(() => bench.machine.writeResolved()).toThrow(/no group was frozen/);
+    expect(() => bench.machine.writeResolved()).toThrow(/no memtable was frozen/);
   });
 
   it('carry entries without effects forward', () => {
@@ -181,10 +181,10 @@ describe('restart', () => {
     expect(broken(sealed(set(3, 2)))?.message).toMatch(/has format 2/);
     // A flipped bit makes no newer kvorum: that would be no damage, and nobody would mend it.
     const flipped = broken(set(3, 34));
-    expect(flipped?.message).toMatch(/not as it was written/);
+    expect(flipped?.message).toMatch(/does not match its checksum/);
     expect(KvorumError.is(flipped) && flipped.details['newerFormat']).toBeUndefined();
     expect(broken(sealed(set(3, 0)))?.message).toMatch(/format 0/);
-    expect(broken(set(11, 9))?.message).toMatch(/not as it was written/);
+    expect(broken(set(11, 9))?.message).toMatch(/does not match its checksum/);
     expect(broken(sealed(set(36, 0xff)))?.message).toMatch(/2\^53/);
     expect(broken(sealed((copy) => copy.subarray(0, 60)))?.message).toMatch(/60 bytes/);
     expect(broken((copy) => copy.subarray(0, 2))?.message).toMatch(/2 bytes/);
@@ -400,7 +400,7 @@ describe('records', () => {
 
   it('are refused when they are not what they should be', () => {
     expect(() => decodeLive(new Uint8Array(47), 'L/a')).toThrow(/47 bytes/);
-    expect(() => decodeLive(new Uint8Array(60).fill(0xff), 'L/a')).toThrow(/not as it was written/);
+    expect(() => decodeLive(new Uint8Array(60).fill(0xff), 'L/a')).toThrow(/does not match its checksum/);
     const huge = sealRecord(Buffer.alloc(60, 0xff));
     expect(() => decodeLive(huge, 'L/a')).toThrow(/2\^53/);
     expect(() => decodeTombstone(new Uint8Array(1), 'T/a')).toThrow(/1 bytes/);
@@ -410,7 +410,7 @@ describe('records', () => {
     expect(() => decodeVersion(unknown, 'a', 1, 0)).toThrow(/unknown kind 0/);
     unknown[0] = 1;
     unknown[38] = 200;
-    expect(() => decodeVersion(unknown, 'a', 1, 0)).toThrow(/ends within its key/);
+    expect(() => decodeVersion(unknown, 'a', 1, 0)).toThrow(/truncated inside its key/);
   });
 
   it('read back numbers beyond 32 bits', () => {

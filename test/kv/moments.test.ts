@@ -70,6 +70,6 @@ describe('moments', () => {
     expect(again.size).toBe(moments.size);
     expect(again.hash).toEqual(moments.hash);
     expect(again.newestThrough(Infinity, 4_000)).toEqual(moments.newestThrough(Infinity, 4_000));
-    expect(() => again.restore('R/x', new Uint8Array(28))).toThrow(/names no revision/);
+    expect(() => again.restore('R/x', new Uint8Array(28))).toThrow(/invalid revision in its key/);
   });
 });

@@ -125,7 +125,7 @@ describe('delete range', () => {
     expect(text(machine.get('a'))).toBe('1');
     expect(keysOf(bench.range())).toEqual(['a', 'b']);
     expect(bench.count()).toBe(2);
-    expect(() => machine.freeze()).toThrow(/within an entry/);
+    expect(() => machine.freeze()).toThrow(/while an entry is partly applied/);
     bench.store.fetchRange(step.range, (_error, records) => machine.provide(step.range, records));
     bench.store.drain();
     const results = machine.applyEntry(entry);

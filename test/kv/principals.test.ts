@@ -156,12 +156,12 @@ describe('a session', () => {
     const decode = (bytes: Uint8Array): unknown => sessionRecord.decode(sessionKey(id), bytes);
     expect(decode(record)).toEqual({ ...session, isTouched: false });
     for (let length = 0; length < record.length; length++) {
-      expect(() => decode(record.subarray(0, length)), `${length}`).toThrow(/of the store/);
+      expect(() => decode(record.subarray(0, length)), `${length}`).toThrow(/^store record /);
     }
     for (const length of [0, kvLimits.principalBytesMax + 1]) {
       const lying = Uint8Array.from(record);
       lying[29] = length;
-      expect(() => decode(lying)).toThrow(/has no whole owner at byte 29/);
+      expect(() => decode(lying)).toThrow(/has an invalid owner at byte 29/);
     }
   });
 });
@@ -255,7 +255,9 @@ describe('a lease', () => {
       owner: ada,
     });
     for (let length = 0; length < record.length; length++) {
-      expect(() => leaseRecord.decode(key, record.subarray(0, length)), `${length}`).toThrow(/of the store/);
+      expect(() => leaseRecord.decode(key, record.subarray(0, length)), `${length}`).toThrow(
+        /^store record /,
+      );
     }
   });
 });

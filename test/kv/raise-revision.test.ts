@@ -127,7 +127,7 @@ test('a snapshot that lacks the first revision after a raise is refused', () => 
   bench.write();
   const records = historyOf(bench.store).filter(({ key }) => key !== versionKey(step + 1, 0));
   expect(records).toHaveLength(2);
-  expect(() => prepared(new FakeStore()).takeHistory(records)).toThrow('does not follow on 1.0');
+  expect(() => prepared(new FakeStore()).takeHistory(records)).toThrow('does not directly follow 1.0');
 });
 
 test('a raise has no effect below format level 7', () => {

@@ -172,7 +172,9 @@ describe('pages', () => {
     bench.store.drain();
     expect(KvorumError.is(page.error, 'FUTURE_REVISION')).toBe(true);
     expect(KvorumError.is(count.error, 'FUTURE_REVISION')).toBe(true);
-    expect(() => bench.machine.getAt('a', 2)).toThrow(/revision 2 is above the newest one, 1/);
+    expect(() => bench.machine.getAt('a', 2)).toThrow(
+      /revision 2 is in the future \(the current revision is 1\)/,
+    );
     expect(bench.range({ revision: 1 }).revision).toBe(1);
   });
 
@@ -263,7 +265,7 @@ describe('reads at a revision', () => {
     expect(KvorumError.is(page.error, 'CORRUPT')).toBe(true);
     const other = bench.store.records.get(versionKeys[1] ?? '') ?? new Uint8Array(0);
     bench.store.records.set(versionKeys[0] ?? '', other);
-    expect(() => bench.machine.get('a')).toThrow(/another key/);
+    expect(() => bench.machine.get('a')).toThrow(/a different key/);
     // The failed reads hold nothing back.
     bench.entry(command(put('c', ''), 1), expireTables);
     bench.write();

@@ -128,10 +128,12 @@ describe('records', () => {
       expect(Buffer.compare(kind.encode(kind.decode(key, value)), value)).toBe(0);
       const flipped = Uint8Array.from(value);
       flipped[flipped.length - 1] = (flipped[flipped.length - 1] ?? 0) ^ 1;
-      expect(() => kind.decode(key, flipped)).toThrow(/of the store/);
+      expect(() => kind.decode(key, flipped)).toThrow(/^store record /);
     }
     expect([...seen].sort()).toEqual(['E/', 'G/', 'L/', 'M/applied', 'R/', 'S/', 'T/', 'V/']);
-    expect(() => recordKinds.version.decode('V/short', new Uint8Array(60))).toThrow(/is not of history/);
+    expect(() => recordKinds.version.decode('V/short', new Uint8Array(60))).toThrow(
+      /is not a history record/,
+    );
   });
 
   it('of every table are among the kinds, and go into snapshots as tables', () => {

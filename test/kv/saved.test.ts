@@ -190,7 +190,9 @@ describe('what is no whole state is refused', () => {
   test.each(versions.map(({ revision, key }) => [revision, key] as const))(
     'without revision %i, of the key %s',
     (revision) => {
-      expect(() => restore(without((version) => version.revision === revision))).toThrow(/no whole state/);
+      expect(() => restore(without((version) => version.revision === revision))).toThrow(
+        /incomplete or corrupt/,
+      );
     },
   );
 

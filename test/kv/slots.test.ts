@@ -245,12 +245,12 @@ describe('a session with a slot', () => {
     const decode = (bytes: Uint8Array): Session => sessionRecord.decode(sessionKey(session.id), bytes);
     expect(decode(record)).toEqual(session);
     for (let at = 0; at < record.length; at++) {
-      expect(() => decode(record.subarray(0, at)), `cut at ${at}`).toThrow(/of the store/);
+      expect(() => decode(record.subarray(0, at)), `cut at ${at}`).toThrow(/^store record /);
       const changed = record.map((byte, i) => (i === at ? byte ^ 4 : byte));
-      expect(() => decode(changed), `changed at ${at}`).toThrow(/of the store/);
+      expect(() => decode(changed), `changed at ${at}`).toThrow(/^store record /);
     }
     const beyond = sessionOf('one', { slot: kvLimits.sessionsMax });
-    expect(() => decode(sessionRecord.encode(beyond))).toThrow('which no session is given');
+    expect(() => decode(sessionRecord.encode(beyond))).toThrow('which is out of range');
     expect(() => decode(sessionRecord.encode({ ...session, closed: true }))).toThrow('closed session');
   });
 

@@ -241,7 +241,11 @@ export function runLeg(staging: FakeStore, { source, chunksMax, limits }: Leg): 
     if (!write(writer.takeEnd([record]).operations)) return false;
   } catch (error) {
     // The source has not compacted what others, who sent the beginning, had: it waits for its own store too.
-    if (KvorumError.is(error, 'PROTOCOL') && error.message.includes('is of a state compacted')) return false;
+    if (
+      KvorumError.is(error, 'PROTOCOL') &&
+      error.message.includes('but the history already received is compacted')
+    )
+      return false;
     throw error;
   }
   reader.close();

@@ -240,23 +240,23 @@ describe('the writer refuses', () => {
   };
 
   it.each([
-    ['a gap', (records: StoreRecord[]) => records.toSpliced(3, 1), /V\/5\.0 .* does not follow on 3\.0/],
-    ['a missing beginning', (records: StoreRecord[]) => records.slice(1), /does not follow on 0\.0/],
+    ['a gap', (records: StoreRecord[]) => records.toSpliced(3, 1), /V\/5\.0 does not directly follow 3\.0/],
+    ['a missing beginning', (records: StoreRecord[]) => records.slice(1), /does not directly follow 0\.0/],
     [
       'a record twice',
       (records: StoreRecord[]) => records.toSpliced(2, 0, ...records.slice(2, 3)),
-      /follow on 3\.0/,
+      /directly follow 3\.0/,
     ],
-    ['the wrong order', (records: StoreRecord[]) => records.toReversed(), /does not follow on 0\.0/],
+    ['the wrong order', (records: StoreRecord[]) => records.toReversed(), /does not directly follow 0\.0/],
     [
       'a gap within a revision',
       (records: StoreRecord[]) => records.filter(({ key }) => key !== versionKey(12, 0)),
-      /does not follow on 11\.0/,
+      /does not directly follow 11\.0/,
     ],
     [
       'a record of another folder',
       (records: StoreRecord[]) => [...records, { key: liveKey('a'), value: bytes('x') }],
-      /"L\/a" .* is not of history/,
+      /"L\/a" is not a history record/,
     ],
     [
       'a record cut short',
@@ -338,9 +338,9 @@ describe('the writer refuses', () => {
       ...{ removal: { begun: 0, done: 0 }, compactedRevision: 0 },
     };
     const writer = new SnapshotWriter(new FakeStore(), nothing, false, thisSoftware, tableKinds);
-    expect(errorOf(() => writer.takeTables(sessions.toReversed())).message).toMatch(/does not come after/);
+    expect(errorOf(() => writer.takeTables(sessions.toReversed())).message).toMatch(/is out of order/);
     const other = [{ key: 'T/x', value: bytes('') }];
-    expect(errorOf(() => writer.takeTables(other)).message).toMatch(/"T\/x" .* is of no table/);
+    expect(errorOf(() => writer.takeTables(other)).message).toMatch(/"T\/x" belongs to no table/);
     const damaged = [{ key: sessionKey(sessionId('x')), value: bytes('short') }];
     expect(errorOf(() => writer.takeTables(damaged)).message).toMatch(/cannot be read: .* only 5 bytes/);
     writer.takeTables(sessions);
@@ -365,7 +365,7 @@ describe('the writer refuses', () => {
     // One record of a table is not there yet.
     const missing = errorOf(() => writer.takeEnd([applied]));
     expect(missing.code).toBe('CORRUPT');
-    expect(missing.message).toMatch(/revision 13 and hash of its tables [0-9a-f]{16}, its records have/);
+    expect(missing.message).toMatch(/revision 13 and table hash [0-9a-f]{16}, but its records have/);
     writer.takeTables(others);
     const tooHigh = { key: appliedKey, value: encodeApplied({ ...rest, contentHigh, formatLevel: 99 }) };
     const format = errorOf(() => writer.takeEnd([tooHigh]));
@@ -434,7 +434,7 @@ describe('a staging store', () => {
     const staging = partOf(sampleStore(), 5);
     staging.records.delete(versionKey(5, 0));
     expect(errorOf(() => prepared(staging.crash(false))).message).toMatch(
-      /speaks of 5\.0, but history ends at 4\.0/,
+      /refers to position 5\.0, but history ends at 4\.0/,
     );
     const other = partOf(sampleStore(), 5);
     other.records.delete(stagingKey);

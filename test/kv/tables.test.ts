@@ -285,7 +285,7 @@ describe('a table of the registry', () => {
     };
     const refusal = errorOf(() => writerFor(tableKinds).takeTables([record]));
     expect(refusal.code).toBe('PROTOCOL');
-    expect(refusal.message).toMatch(/"Q\/000001" .* is of no table that this version knows/);
+    expect(refusal.message).toMatch(/"Q\/000001" belongs to no table that this version knows/);
     const damaged = { ...record, value: new Uint8Array(8) };
     const error = errorOf(() => writerFor(withTicks().kinds).takeTables([damaged]));
     expect(error.message).toMatch(/cannot be read: .* is no tick/);

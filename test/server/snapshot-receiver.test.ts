@@ -313,11 +313,11 @@ describe('a sender that does not keep to the rules', () => {
     [
       'a gap',
       (stage) => stage.chunk('history', stage.history().slice(2)),
-      /V\/3\.0 .* does not follow on 0\.0/,
+      /V\/3\.0 does not directly follow 0\.0/,
     ],
-    ['no end', (stage) => stage.chunk('end', stage.sessions()), /its one applied record does/],
-    ['sessions as history', (stage) => stage.chunk('history', stage.sessions()), /is not of history/],
-    ['nothing as the end', (stage) => stage.chunk('end', []), /its one applied record does/],
+    ['no end', (stage) => stage.chunk('end', stage.sessions()), /expected exactly one applied record/],
+    ['sessions as history', (stage) => stage.chunk('history', stage.sessions()), /is not a history record/],
+    ['nothing as the end', (stage) => stage.chunk('end', []), /expected exactly one applied record/],
   ])('%s: refused, what was good stays', (_name, act, words) => {
     const stage = new Stage();
     stage.begin();
@@ -345,7 +345,7 @@ describe('a sender that does not keep to the rules', () => {
       'cursor 0.0',
       'written 1',
       'written 2',
-      'refused 2 the record V/1.0 of a snapshot comes after tables',
+      'refused 2 snapshot record V/1.0 comes after tables',
     ]);
     stage.chunk('history', stage.history());
     expect(stage.take()).toEqual(['refused 3 this snapshot is over']);
@@ -423,7 +423,7 @@ describe('the stores refuse', () => {
     stage.take();
     stage.begin();
     expect(stage.take()).toEqual([
-      expect.stringMatching(/^refused 0 .*speaks of 5\.0, but history ends at 4\.0/),
+      expect.stringMatching(/^refused 0 .*refers to position 5\.0, but history ends at 4\.0/),
     ]);
     expect(stage.target.lines.join('\n')).toMatch(/error removing the corrupt snapshot staging store/);
     stage.begin();

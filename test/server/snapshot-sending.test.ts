@@ -362,7 +362,7 @@ describe('a chunk that is not what was sent', () => {
       return [{ key: appliedKey, value: encodeApplied({ ...applied, revision: applied.revision - 1 }) }];
     });
     expect(receiver.lines.join()).toMatch(
-      /error removing the corrupt snapshot staging store: the snapshot of index 12/,
+      /error removing the corrupt snapshot staging store: the snapshot at index 12/,
     );
   });
 });

@@ -113,7 +113,7 @@ describe.each([false, true])('a rebuild (history removed: %s)', (compacts) => {
 
   test('reports a revoked lease that has come back', () => {
     const { found } = upgraded(benchWith(reverted(states, (key) => key.startsWith('E/')))).restart();
-    const message = expect.stringContaining('hash of its tables') as unknown;
+    const message = expect.stringContaining('table hash') as unknown;
     expect(found).toMatchObject({ kind: 'damaged', damage: { what: 'store', message } });
   });
 });

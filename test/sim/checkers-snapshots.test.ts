@@ -294,7 +294,7 @@ describe('stores of replicas', () => {
   });
 
   it('a store that is not what it says it is', () => {
-    expect(judge(changed('V/', flip(-1)))).toEqual([expect.stringContaining('not as it was written')]);
+    expect(judge(changed('V/', flip(-1)))).toEqual([expect.stringContaining('does not match its checksum')]);
     expect(judge(changed('L/', flip(7)))).toEqual([expect.stringContaining('the head of key')]);
     const otherHash = (value: Uint8Array): Uint8Array => {
       const applied = decodeApplied(value);

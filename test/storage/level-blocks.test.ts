@@ -69,7 +69,7 @@ test('history beyond the limit of a start has its filter verified, and its data 
   expect(await findStoreDamage(history, intact.length - 1)).toBeUndefined();
   // The filter block ends just before the metaindex.
   flip(intact.indexOf('filter.leveldb') - 12);
-  expect(await findStoreDamage(history, 0)).toMatch(/has another checksum/);
+  expect(await findStoreDamage(history, 0)).toMatch(/does not match its checksum/);
 });
 
 test('a flipped bit in a batch is found when a later batch is in the same block of the log', async () => {

@@ -178,7 +178,7 @@ describe('found, and refused as CORRUPT, is', () => {
   test('history that is missing, or damaged in its log or its files', async () => {
     const gone = copyOf(whole, 'no-history');
     rmSync(join(gone, 'history'), { recursive: true });
-    expect((await openingError(gone)).message).toMatch(/its folder history is missing/);
+    expect((await openingError(gone)).message).toMatch(/its directory history is missing/);
     const beheaded = copyOf(whole, 'beheaded-history');
     const log = fileIn(join(beheaded, 'history'), /\.log$/);
     writeFileSync(log, readFileSync(log).subarray(32_768));

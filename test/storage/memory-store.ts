@@ -58,7 +58,7 @@ export class MemoryStore implements OpenStore {
   }
 
   writeBatch(operations: Iterable<StoreOperation>, done: Done): void {
-    assert(!this.writing, 'a batch is under way already');
+    assert(!this.writing, 'a batch is already in progress');
     this.writing = true;
     const copies = [...operations].map((operation) =>
       operation.type === 'put' ? { ...operation, value: new Uint8Array(operation.value) } : operation,

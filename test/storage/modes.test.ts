@@ -46,7 +46,7 @@ describe('a new data folder', () => {
     writeFileSync(join(root, 'file'), '');
     const make = (): void => makePrivateFolder(join(root, 'file'), report);
     expect(make).toThrow(KvorumError);
-    expect(make).toThrow(/cannot make the data folder/);
+    expect(make).toThrow(/cannot create the data directory/);
   });
 });
 

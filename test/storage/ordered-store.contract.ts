@@ -146,7 +146,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
 
     it('takes one batch at a time', async () => {
       const writing = write(store, [put('a', '1')]);
-      expect(() => store.writeBatch([put('b', '1')], () => undefined)).toThrow(/under way/);
+      expect(() => store.writeBatch([put('b', '1')], () => undefined)).toThrow(/in progress/);
       await writing;
       await write(store, [put('b', '1')]);
       await write(store, []);

@@ -251,7 +251,7 @@ describe('the lock on a data folder', () => {
     const directory = mkdtempSync(join(folder, 'lock-'));
     const lock = await lockDataFolder(directory);
     await expect(lockDataFolder(directory)).rejects.toThrow(
-      `the data folder ${directory} is in use by this process`,
+      `the data directory ${directory} is in use by this process`,
     );
     await lock.release();
     await (await lockDataFolder(directory)).release();

@@ -93,7 +93,7 @@ function compactedError(asked: Revision, compacted: Revision): KvorumError {
 function futureRevision(asked: Revision, newest: Revision): KvorumError {
   return new KvorumError(
     'FUTURE_REVISION',
-    `revision ${asked} is above the newest one, ${newest}: read without a revision, or wait for it`,
+    `revision ${asked} is in the future (the current revision is ${newest}): read without a revision, or wait for it`,
     { details: { revision: asked, newestRevision: newest } },
   );
 }

@@ -78,7 +78,10 @@ export function* readTransaction(
 
 function* judge(reader: Reader, compare: Compare, revision: Revision): Reading<boolean> {
   if (compare.kind === 'unchanged') {
-    throw new KvorumError('INVALID_ARGUMENT', 'only a transaction that writes asks what is unchanged');
+    throw new KvorumError(
+      'INVALID_ARGUMENT',
+      'an `unchanged` compare is allowed only in a transaction that writes',
+    );
   }
   const { of, kind } = compare;
   const keysOnly = kind !== 'value';
@@ -108,8 +111,10 @@ class Budget {
     this.bytes += record.key.length + record.value.length;
     const { commandKeysMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
     if (!this.count.isOver && this.bytes <= transactionReadBytesMax) return;
-    const limits = `${commandKeysMax} keys, ${transactionKeyUsesMax} uses of keys and ${transactionReadBytesMax} bytes`;
-    throw new KvorumError('TOO_LARGE', `the transaction reads more than its limits of ${limits}; read less`);
+    throw new KvorumError(
+      'TOO_LARGE',
+      `the transaction reads more than its limits of ${commandKeysMax} keys, ${transactionKeyUsesMax} uses of keys and ${transactionReadBytesMax} bytes; read less`,
+    );
   }
 }
 

@@ -458,7 +458,7 @@ export function encodeStaging(record: StagingRecord): Uint8Array {
 export function decodeStaging(record: Uint8Array): StagingRecord {
   const bytes = asBuffer(record);
   if (bytes.length !== stagingBytes || bytes.readUInt32BE(0) !== storeFormatVersion || !isSealed(bytes)) {
-    throw corrupt(stagingKey, `is not of store format ${storeFormatVersion}`);
+    throw corrupt(stagingKey, `is not a valid record of store format ${storeFormatVersion}`);
   }
   return {
     revision: readNumber(bytes, 4, stagingKey),
@@ -506,10 +506,13 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   const version = bytes.readUInt32BE(0);
   // Newer versions use the same checksum. If it does not match, the version number itself is corrupt.
   if (version > storeFormatVersion && isSealed(bytes)) {
-    const formats = `store format ${version}; this version of kvorum reads ${storeFormatVersion}`;
-    throw new KvorumError('CORRUPT', `the store is of ${formats}: use a newer kvorum`, {
-      details: { record: appliedKey, newerFormat: true },
-    });
+    throw new KvorumError(
+      'CORRUPT',
+      `the store has store format ${version}; this version of kvorum reads ${storeFormatVersion}: use a newer kvorum`,
+      {
+        details: { record: appliedKey, newerFormat: true },
+      },
+    );
   }
   if (!isSealed(bytes)) throw rotten(appliedKey);
   const isPlain = version === plainFormatVersion;
@@ -544,7 +547,7 @@ export function readNumber(source: Buffer, offset: number, storeKey: ByteString)
 
 /** The error for a well-formed record whose checksum does not match. */
 export function rotten(storeKey: ByteString): KvorumError {
-  return corrupt(storeKey, 'is not as it was written');
+  return corrupt(storeKey, 'does not match its checksum');
 }
 
 /**
@@ -553,7 +556,7 @@ export function rotten(storeKey: ByteString): KvorumError {
  */
 export function corrupt(storeKey: ByteString, what: string): KvorumError {
   const name = JSON.stringify(storeKey.slice(0, 100));
-  return new KvorumError('CORRUPT', `the record ${name} of the store ${what}`, {
+  return new KvorumError('CORRUPT', `store record ${name} ${what}`, {
     details: { record: storeKey },
   });
 }

@@ -51,7 +51,7 @@ export function decodeSuperseded(storeKey: ByteString, record: Uint8Array): Supe
   const bytes = asBuffer(record);
   const end = bytes.length - checkBytes;
   if (end < headerBytes || (end - headerBytes) % versionBytes !== 0) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, which no number of versions takes`);
+    throw corrupt(storeKey, `has ${bytes.length} bytes, which is not a valid length`);
   }
   if (!isSealed(bytes)) throw rotten(storeKey);
   const versions: Superseding[] = [];

@@ -131,7 +131,7 @@ export function decodeVersion(
   if (!isKnown) throw malformedVersion(record, revision, sub);
   const key = bytes.toString('latin1', versionHeaderBytes, skipsOffset);
   if (soughtKey !== undefined && key !== soughtKey) {
-    throw corrupt(versionKey(revision, sub), 'is of another key than the one that points to it');
+    throw corrupt(versionKey(revision, sub), 'belongs to a different key than the one that links to it');
   }
   const deleted = kind === kindDelete;
   const value = bytes.length === valueOffset ? noBytes : bytes.subarray(valueOffset);
@@ -172,7 +172,7 @@ export function decodeVersion(
   const isEmpty = createRevision + version + leaseId + value.length === 0;
   if (signedWordAt(bytes, versionCheckOffset) !== checkOfVersion(found) || (deleted && !isEmpty)) {
     const name = JSON.stringify(key.slice(0, 100));
-    throw corrupt(versionKey(revision, sub), `of the key ${name} is not as it was written`);
+    throw corrupt(versionKey(revision, sub), `of key ${name} does not match its checksum`);
   }
   return found;
 }
@@ -187,8 +187,10 @@ export function verified(head: Head, version: Version): Version {
   const { key, modRevision, hashHigh, hashLow } = version;
   if (hashHigh === head.hashHigh && hashLow === head.hashLow) return version;
   const name = JSON.stringify(key.slice(0, 100));
-  const fact = `the key ${name} was written with ${hashHex(head.hashHigh, head.hashLow)}`;
-  throw corrupt(versionKey(modRevision, version.sub), `has hash ${hashHex(hashHigh, hashLow)}, but ${fact}`);
+  throw corrupt(
+    versionKey(modRevision, version.sub),
+    `has hash ${hashHex(hashHigh, hashLow)}, but key ${name} was written with ${hashHex(head.hashHigh, head.hashLow)}`,
+  );
 }
 
 /** Returns `version` as the new head of a key that had these milestones. */
@@ -241,7 +243,7 @@ function malformedVersion(record: Uint8Array | undefined, revision: Revision, su
   if (record.length < versionHeaderBytes) return corrupt(storeKey, `has only ${record.length} bytes`);
   const kind = record[0];
   const isKnown = kind === kindPut || kind === kindDelete;
-  return corrupt(storeKey, isKnown ? 'ends within its key' : `is of the unknown kind ${kind}`);
+  return corrupt(storeKey, isKnown ? 'is truncated inside its key' : `has unknown kind ${kind}`);
 }
 
 /** The user key of a `V/` record. Throws CORRUPT; `storeKey` is for the message. */
@@ -249,6 +251,6 @@ export function keyOfVersion(record: Uint8Array, storeKey: ByteString): ByteStri
   const bytes = asBuffer(record);
   if (bytes.length < versionHeaderBytes) throw corrupt(storeKey, `has only ${bytes.length} bytes`);
   const end = versionHeaderBytes + bytes.readUInt16BE(37);
-  if (end > bytes.length) throw corrupt(storeKey, 'ends within its key');
+  if (end > bytes.length) throw corrupt(storeKey, 'is truncated inside its key');
   return bytes.toString('latin1', versionHeaderBytes, end);
 }

@@ -95,7 +95,7 @@ export class SavedWriter {
     wallTimeMs: number,
     software: Software,
   ) {
-    checkKnownLevel(saved.formatLevel, software, 'the backup is of');
+    checkKnownLevel(saved.formatLevel, software, 'the backup has');
     this.store = store;
     this.saved = saved;
     const isMigration = saved.keepsRevisions === true;
@@ -109,7 +109,7 @@ export class SavedWriter {
     this.revision = saved.revision + this.raisedBy;
     this.supersededBytes = saved.supersededBytes;
     if (this.revision + revisionsRaisedByMin > Number.MAX_SAFE_INTEGER || saved.index === 0) {
-      throw notWhole(`entry ${saved.index} and revision ${saved.revision} are of no state`);
+      throw notWhole(`entry ${saved.index} and revision ${saved.revision} are not valid`);
     }
   }
 
@@ -213,7 +213,7 @@ export class SavedWriter {
     const known = this.changes.get(key);
     const before = known === undefined ? this.storedHead(saved) : known.before;
     const replaced = known === undefined ? before : known.head;
-    if (!this.follows(saved, replaced)) throw notWhole(`a version of the key ${nameOf(key)} is missing`);
+    if (!this.follows(saved, replaced)) throw notWhole(`a version of key ${nameOf(key)} is missing`);
     if (replaced?.deleted === false) this.replace(key, replaced, known?.savedHash);
     const historyLength = (replaced?.historyLength ?? 0) + 1;
     const milestones = replaced?.milestones ?? noMilestones;
@@ -314,8 +314,11 @@ export class SavedWriter {
     const isRaised = mayEndGap(saved.revision);
     const isThere = lastRevision === saved.revision || saved.revision <= saved.compactedRevision || isRaised;
     if (!isThere || found !== saved.contentHash) {
-      const facts = `it says that its keys have the hash ${saved.contentHash}, and they have ${found}`;
-      throw notWhole(isThere ? facts : `it ends with revision ${lastRevision}, not with ${saved.revision}`);
+      throw notWhole(
+        isThere
+          ? `its keys have content hash ${found}, expected ${saved.contentHash}`
+          : `it ends at revision ${lastRevision}, expected ${saved.revision}`,
+      );
     }
     this.isWhole = true;
     // The revisions that delete leased keys get the time of the restore.
@@ -337,5 +340,5 @@ function nameOf(key: ByteString): string {
 }
 
 function notWhole(what: string): KvorumError {
-  return new KvorumError('CORRUPT', `the backup holds no whole state: ${what}`);
+  return new KvorumError('CORRUPT', `the backup is incomplete or corrupt: ${what}`);
 }

@@ -60,7 +60,7 @@ class Copy {
     const { target, software, kinds } = this.plan;
     this.reader.readApplied((error, state) => {
       if (state === undefined) return this.finish(error);
-      const tooNew = failureOf(() => checkKnownLevel(state.applied.formatLevel, software, 'the store is of'));
+      const tooNew = failureOf(() => checkKnownLevel(state.applied.formatLevel, software, 'the store has'));
       if (tooNew !== undefined) return this.finish(tooNew);
       this.state = state;
       prepareStaging(target, { removal: this.planRemoval(state), software, kinds }, (failure, writer) => {

@@ -152,7 +152,7 @@ export class SnapshotReader {
     const last = records.at(-1);
     if (this.part === 'history') {
       if (last === undefined) this.atEnd = true;
-      else this.place = defined(placeOf(last.key), 'the place of a record of history');
+      else this.place = defined(placeOf(last.key), 'the position of a history record');
     } else if (last === undefined) {
       this.tablePosition++;
       this.lastKey = '';

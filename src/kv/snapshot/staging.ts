@@ -150,7 +150,7 @@ function borneOut(
   removal: RemovalRecord,
 ): StagingRecord {
   const place = last === undefined ? nothing : placeOf(last.key);
-  if (place === undefined) throw corrupt(last?.key ?? '', 'has a key that is none of history');
+  if (place === undefined) throw corrupt(last?.key ?? '', 'is not a history record');
   const empty = { ...nothing, contentHigh: 0, contentLow: 0, removal, compactedRevision: 0, isWhole: false };
   const { isWhole, ...staging } = told === undefined || told.revision === 0 ? empty : told;
   const { revision, sub } = staging;
@@ -159,7 +159,7 @@ function borneOut(
   const isRemoved = sub === subMax && place.revision < revision && revision <= staging.removal.begun;
   if (isRemoved) return staging;
   const there = `${place.revision}.${place.sub}`;
-  throw corrupt(stagingKey, `speaks of ${revision}.${sub}, but history ends at ${there}`);
+  throw corrupt(stagingKey, `refers to position ${revision}.${sub}, but history ends at ${there}`);
 }
 
 /**

@@ -136,8 +136,8 @@ export class SnapshotWriter {
     let last = this.lastOfTables ?? '';
     for (const { key, value } of records) {
       const kind = kindOf(this.kinds, key);
-      if (kind === undefined) throw refused(key, 'is of no table that this version knows');
-      if (key <= last) throw refused(key, 'does not come after the record of a table before it');
+      if (kind === undefined) throw refused(key, 'belongs to no table that this version knows');
+      if (key <= last) throw refused(key, 'is out of order: table records must be ascending');
       wellFormed(key, () => kind.record.decode(key, value));
       sum.add(...hashTableRecord(key, value));
       operations.push({ type: 'put', key, value });
@@ -156,15 +156,15 @@ export class SnapshotWriter {
   takeEnd(records: readonly StoreRecord[]): SnapshotEnd {
     const [record] = records;
     if (record === undefined || records.length !== 1 || record.key !== appliedKey) {
-      throw refused(record?.key ?? '', 'does not end a snapshot: its one applied record does');
+      throw refused(record?.key ?? '', 'cannot end a snapshot: expected exactly one applied record');
     }
     const applied = wellFormed(appliedKey, () => decodeApplied(record.value));
-    checkKnownLevel(applied.formatLevel, this.software, 'the snapshot is of');
+    checkKnownLevel(applied.formatLevel, this.software, 'the snapshot has');
     let what = 'content hash';
     let expected = hashHex(applied.contentHigh, applied.contentLow);
     let found = hashHex(this.content.high, this.content.low);
     if (expected === found) {
-      what = 'hash of its tables';
+      what = 'table hash';
       expected = hashHex(applied.tablesHigh, applied.tablesLow);
       found = hashHex(this.tables.high, this.tables.low);
     }
@@ -172,16 +172,19 @@ export class SnapshotWriter {
     const isRaised = applied.revision > revision && mayEndGap(applied.revision);
     const isWhole = applied.revision === revision || this.isRemovedThrough(applied.revision) || isRaised;
     if (!isWhole || expected !== found) {
-      const facts =
-        `the snapshot of index ${applied.appliedIndex} has revision ${applied.revision} and ${what} ` +
-        `${expected}, its records have revision ${revision} and ${found}`;
-      throw new KvorumError('CORRUPT', `${facts}: they are not used`, { details: { expected, found } });
+      throw new KvorumError(
+        'CORRUPT',
+        `the snapshot at index ${applied.appliedIndex} was rejected: it declares revision ${applied.revision} and ${what} ${expected}, but its records have revision ${revision} and ${found}`,
+        { details: { expected, found } },
+      );
     }
     const compacted = Math.max(this.compactedRevision, this.removal.begun);
     if (applied.compactedRevision < compacted) {
       // This sender lags behind an earlier sender of the history.
-      const fact = `is of a state compacted through ${applied.compactedRevision}`;
-      throw refused(appliedKey, `${fact}, and what has arrived through ${compacted}`);
+      throw refused(
+        appliedKey,
+        `is compacted through ${applied.compactedRevision}, but the history already received is compacted through ${compacted}`,
+      );
     }
     this.ended = true;
     const operations: StoreOperation[] = [
@@ -224,10 +227,10 @@ export class SnapshotWriter {
       !(deleted && (replaced === undefined || replaced.deleted));
     if (!isContinued) {
       const from = `${version.previousRevision}.${version.previousSub}`;
-      const fact =
-        `the record ${nameOf(storeKey)} of a snapshot replaces ${from}, ` +
-        `but the newest state of its key is ${replaced?.modRevision ?? 0}.${replaced?.sub ?? 0}`;
-      throw new KvorumError('CORRUPT', `${fact}: what has arrived, or its source, is damaged`);
+      throw new KvorumError(
+        'CORRUPT',
+        `snapshot record ${nameOf(storeKey)} replaces ${from}, but the latest version of its key is ${replaced?.modRevision ?? 0}.${replaced?.sub ?? 0}: the received data or the sender's store is damaged`,
+      );
     }
     if (replaced !== undefined && !replaced.deleted) content.subtract(replaced.hashHigh, replaced.hashLow);
     if (!deleted) content.add(version.hashHigh, version.hashLow);
@@ -304,9 +307,9 @@ function versionAfter(
   removedThrough: Revision,
 ): Version {
   const here = placeOf(storeKey);
-  if (here === undefined) throw refused(storeKey, 'is not of history');
+  if (here === undefined) throw refused(storeKey, 'is not a history record');
   if (!isNext(place, here, removedThrough)) {
-    throw refused(storeKey, `does not follow on ${place.revision}.${place.sub}`);
+    throw refused(storeKey, `does not directly follow ${place.revision}.${place.sub}`);
   }
   const version = wellFormed(storeKey, () => decodeVersion(value, undefined, here.revision, here.sub));
   if (version.key.length > kvLimits.keyBytesMax || version.valueBytes > kvLimits.valueBytesMax) {
@@ -350,13 +353,13 @@ function wellFormed<T>(storeKey: ByteString, decode: () => T): T {
     return decode();
   } catch (error) {
     if (!KvorumError.is(error, 'CORRUPT')) throw error;
-    const message = `the record ${nameOf(storeKey)} of a snapshot cannot be read: ${error.message}`;
+    const message = `snapshot record ${nameOf(storeKey)} cannot be read: ${error.message}`;
     throw new KvorumError('PROTOCOL', message, { cause: error });
   }
 }
 
 function refused(storeKey: ByteString, what: string): KvorumError {
-  return new KvorumError('PROTOCOL', `the record ${nameOf(storeKey)} of a snapshot ${what}`);
+  return new KvorumError('PROTOCOL', `snapshot record ${nameOf(storeKey)} ${what}`);
 }
 
 /** Formats a store key for messages. */

@@ -77,7 +77,7 @@ function encodeConfiguration({ index, payload }: AppliedConfiguration): Uint8Arr
 /** Throws CORRUPT. */
 function decodeConfiguration(key: ByteString, record: Uint8Array): AppliedConfiguration {
   const bytes = asBuffer(record);
-  if (key !== storeKey) throw corrupt(key, 'is not where the members are');
+  if (key !== storeKey) throw corrupt(key, 'is not the membership record');
   if (bytes.length <= indexBytes + checkBytes) throw corrupt(key, `has only ${bytes.length} bytes`);
   if (!isSealed(bytes)) throw rotten(key);
   // Copy the payload, because the store may reuse its buffer.

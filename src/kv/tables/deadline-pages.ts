@@ -100,7 +100,8 @@ export class DeadlinePages {
     const page = this.pageOf(numberOf(storeKey));
     for (const { id, deadlineMs } of decodePage(storeKey, record)) {
       const lease = leases.get(id);
-      if (lease === undefined) throw corrupt(storeKey, `has the deadline of lease ${id}, which is not there`);
+      if (lease === undefined)
+        throw corrupt(storeKey, `has the deadline of lease ${id}, which does not exist`);
       lease.deadlineMs = deadlineMs;
       lease.page = page;
       page.leases.push(lease);
@@ -137,7 +138,8 @@ export function isPageKey(storeKey: ByteString): boolean {
 }
 
 function numberOf(storeKey: ByteString): number {
-  if (storeKey.length !== pagePrefix.length + 2) throw corrupt(storeKey, 'names no page of deadlines');
+  if (storeKey.length !== pagePrefix.length + 2)
+    throw corrupt(storeKey, 'has an invalid key for a deadline page');
   return (storeKey.charCodeAt(pagePrefix.length) << 8) | storeKey.charCodeAt(pagePrefix.length + 1);
 }
 

@@ -241,7 +241,7 @@ export class LeaseTable implements ReplicatedTable {
       return;
     }
     const lease = this.leases.get(id);
-    if (lease === undefined) throw corrupt(storeKey, 'is a key of a lease that is not there');
+    if (lease === undefined) throw corrupt(storeKey, 'attaches a key to a lease that does not exist');
     const key = storeKey.slice(storeKeyLength);
     lease.keys.add(key);
     this.count(lease, key, 1);
@@ -334,7 +334,7 @@ function storeKeyOf(id: LeaseId): ByteString {
 }
 
 function idOf(storeKey: ByteString): LeaseId {
-  if (storeKey.length < storeKeyLength) throw corrupt(storeKey, 'names no lease');
+  if (storeKey.length < storeKeyLength) throw corrupt(storeKey, 'has no lease id in its key');
   return readNumber(Buffer.from(storeKey.slice(leasePrefix.length, storeKeyLength), 'latin1'), 0, storeKey);
 }
 

@@ -157,7 +157,10 @@ function decodeMoment(storeKey: ByteString, record: Uint8Array): Moment {
   const bytes = asBuffer(record);
   const place = Buffer.from(withoutPrefix(storeKey), 'latin1');
   if (bytes.length !== storedBytes || place.length !== 8) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, not ${storedBytes}, or a key that names no revision`);
+    throw corrupt(
+      storeKey,
+      `has ${bytes.length} bytes, not ${storedBytes}, or an invalid revision in its key`,
+    );
   }
   if (!isSealed(bytes)) throw rotten(storeKey);
   return {

@@ -27,7 +27,7 @@ export function writeOwner(into: Buffer, at: number, owner: PrincipalName | unde
 export function readOwner(record: Buffer, at: number, end: number, storeKey: ByteString): PrincipalName {
   const length = at < end ? (record[at] as number) : 0;
   if (length === 0 || length > kvLimits.principalBytesMax || at + 1 + length > end) {
-    throw corrupt(storeKey, `has no whole owner at byte ${at}`);
+    throw corrupt(storeKey, `has an invalid owner at byte ${at}`);
   }
   return record.toString('latin1', at + 1, at + 1 + length);
 }

@@ -453,7 +453,7 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
   session.closed = ((bytes[24] as number) & flags.closed) !== 0;
   let offset = storedHeaderBytes + ownerBytes(owner);
   if (((bytes[24] as number) & flags.slotted) !== 0) {
-    if (session.closed) throw corrupt(storeKey, 'is of a closed session, and has a slot');
+    if (session.closed) throw corrupt(storeKey, 'is a closed session but has a slot');
     session.claim = readSlot(bytes, offset, end, id);
     offset += storedSlotBytes;
   }
@@ -494,9 +494,9 @@ function writeSlot(into: Buffer, at: number, { slot, epochIndex, epochPosition }
 /** Reads the slot from the record of session `id`, which ends at `end`. Throws CORRUPT. */
 function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotClaim {
   const storeKey = sessionKey(id);
-  if (at + storedSlotBytes > end) throw corrupt(storeKey, `has no whole slot at byte ${at}`);
+  if (at + storedSlotBytes > end) throw corrupt(storeKey, `has a truncated slot at byte ${at}`);
   const slot = record.readUInt32BE(at);
-  if (slot >= kvLimits.sessionsMax) throw corrupt(storeKey, `has slot ${slot}, which no session is given`);
+  if (slot >= kvLimits.sessionsMax) throw corrupt(storeKey, `has slot ${slot}, which is out of range`);
   const epochPosition = record.readUInt32BE(at + 4);
   return claimOf(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }

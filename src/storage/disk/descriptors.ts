@@ -176,7 +176,9 @@ export class Descriptors {
 
 function outOfDescriptors(action: string, cause: unknown): KvorumError {
   const errno = errnoOf(cause) ?? 'EMFILE';
-  const fact = `cannot ${action}: too many files are open (${errno}), and none was closed while this waited`;
-  const advice = 'nothing is damaged; raise the limit (ulimit -n) and start again';
-  return new KvorumError('DISK', `${fact}; ${advice}`, { details: { errno }, cause });
+  return new KvorumError(
+    'DISK',
+    `cannot ${action}: too many files are open (${errno}), even after retries; nothing is damaged; raise the limit (ulimit -n) and restart`,
+    { details: { errno }, cause },
+  );
 }

@@ -78,7 +78,7 @@ export class NodeDisk implements Disk {
   }
 
   makeDirectorySync(directory: string): void {
-    attempt('make the folder', directory, undefined, () => {
+    attempt('create the directory', directory, undefined, () => {
       fs.mkdirSync(this.full(directory), { recursive: true, mode: 0o700 });
     });
   }
@@ -98,9 +98,9 @@ export class NodeDisk implements Disk {
 
   syncDirectorySync(directory: string): void {
     if (!canSyncFolders) return;
-    attempt('sync the folder', directory, undefined, () => {
+    attempt('sync the directory', directory, undefined, () => {
       const open = (): number => fs.openSync(this.full(directory), 'r');
-      const descriptor = this.descriptors.sync(`open the folder ${directory}`, open);
+      const descriptor = this.descriptors.sync(`open the directory ${directory}`, open);
       try {
         fs.fsyncSync(descriptor);
       } finally {
@@ -118,7 +118,7 @@ export class NodeDisk implements Disk {
     this.freeSpace.measure().then(
       (bytes) => setImmediate(done, undefined, bytes),
       (error: unknown) =>
-        setImmediate(done, diskError('ask the free space of', this.root, undefined, error as Error), 0),
+        setImmediate(done, diskError('measure the free space of', this.root, undefined, error as Error), 0),
     );
   }
 
@@ -173,16 +173,16 @@ export function syncFolder(fullPath: string, path: string, done: Done, descripto
     return;
   }
   descriptors.wait<number>(
-    `open the folder ${path}`,
+    `open the directory ${path}`,
     (opened) => fs.open(fullPath, 'r', (error, descriptor) => opened(error ?? undefined, descriptor)),
     (openError, descriptor) => {
       if (openError !== undefined) {
-        done(diskError('open the folder', path, undefined, openError));
+        done(diskError('open the directory', path, undefined, openError));
         return;
       }
       fs.fsync(descriptor, (syncError) => {
         fs.close(descriptor, () => {
-          done(syncError === null ? undefined : diskError('sync the folder', path, undefined, syncError));
+          done(syncError === null ? undefined : diskError('sync the directory', path, undefined, syncError));
         });
       });
     },

@@ -58,7 +58,7 @@ export class NodeFile implements DiskFile {
   }
 
   sizeSync(): number {
-    return attempt('ask the size of', this.path, undefined, () => fs.fstatSync(this.descriptor).size);
+    return attempt('get the size of', this.path, undefined, () => fs.fstatSync(this.descriptor).size);
   }
 
   readSync(offset: number, length: number): Uint8Array {

@@ -6,7 +6,7 @@ import type { Disk, DiskFile } from '../../base/env.js';
 
 /** Repair writes, syncs and removals are ignored. Creating a file is a bug and fails an assertion. */
 export function readOnlyDisk(disk: Disk): Disk {
-  const refuse = (): never => assert(false, 'a file would be made in a folder that is only read') as never;
+  const refuse = (): never => assert(false, 'cannot create a file on a read-only disk') as never;
   const nothing = (): void => undefined;
   return {
     openSync: (path, { create }) =>
@@ -25,7 +25,7 @@ export function readOnlyDisk(disk: Disk): Disk {
 
 function readOnlyFile(file: DiskFile): DiskFile {
   const nothing = (): void => undefined;
-  const refuse = (): never => assert(false, `${file.path} is only read`) as never;
+  const refuse = (): never => assert(false, `${file.path} is read-only`) as never;
   return {
     path: file.path,
     sizeSync: () => file.sizeSync(),

@@ -83,7 +83,6 @@ export function clearLog(disk: Disk, directory: string): void {
 }
 
 function malformed(field: string, expected: string): KvorumError {
-  const advice = 'restore the data folder, or replace the member';
-  const message = `${path} is damaged: its "${field}" is not ${expected}; ${advice}`;
+  const message = `${path} is damaged: its "${field}" is not ${expected}; restore the data directory, or replace the member`;
   return new KvorumError('CORRUPT', message, { details: { path, field } });
 }

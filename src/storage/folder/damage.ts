@@ -38,8 +38,11 @@ export function readNote(disk: Disk, current: Current): Noted | undefined {
   if (fields === undefined) return undefined;
   const { what, name, message } = fields;
   if (!isKind(what) || typeof name !== 'string' || typeof message !== 'string') {
-    const advice = 'restore the data folder, or replace the member';
-    throw new KvorumError('CORRUPT', `${notePath} is damaged: ${advice}`, { details: { path: notePath } });
+    throw new KvorumError(
+      'CORRUPT',
+      `${notePath} is damaged: restore the data directory, or replace the member`,
+      { details: { path: notePath } },
+    );
   }
   const inUse = what === 'store' ? current.store : current.log;
   return name === inUse ? { what, name, message } : undefined;

@@ -46,10 +46,9 @@ export function openDataFolder({ disk, entropy, nodeId, isFree }: DataFolderOpti
     return { nodeId, instanceId };
   }
   if (ownerId !== nodeId) {
-    const advice = `start it as ${ownerId}, or give ${nodeId} a folder of its own`;
     throw new KvorumError(
       'IDENTITY',
-      `the data folder belongs to node ${ownerId}, not ${nodeId}: ${advice}`,
+      `the data directory belongs to node ${ownerId}, not ${nodeId}: start it as ${ownerId}, or give ${nodeId} its own directory`,
       {
         details: { path: identityPath, nodeId: ownerId },
       },
@@ -73,7 +72,6 @@ export function identityOf(disk: Disk): FolderIdentity | undefined {
 }
 
 function malformed(field: string, expected: string): KvorumError {
-  const advice = 'restore the data folder, or replace the member';
-  const message = `${identityPath} is damaged: its "${field}" is not ${expected}; ${advice}`;
+  const message = `${identityPath} is damaged: its "${field}" is not ${expected}; restore the data directory, or replace the member`;
   return new KvorumError('CORRUPT', message, { details: { path: identityPath, field } });
 }

@@ -43,7 +43,7 @@ export async function lockDataFolder(
   const directory = join(dataDirectory, lockName);
   let lock: FolderLock | undefined;
   try {
-    lock = await descriptors.promised('lock the data folder', () => takeLock(directory));
+    lock = await descriptors.promised('lock the data directory', () => takeLock(directory));
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     if (cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED') {
@@ -52,10 +52,9 @@ export async function lockDataFolder(
     const reason = cause instanceof Error ? cause.message : String(cause);
     const details = { path: directory, errno: reason };
     const isFull = isNoSpace(new KvorumError('DISK', reason, { details }));
-    const advice = isFull
-      ? 'make some room on this disk'
-      : `it holds no data: remove ${directory} while no node runs on it`;
-    const message = `the data folder ${dataDirectory} cannot be locked: ${reason}; ${advice}`;
+    const message = isFull
+      ? `the data directory ${dataDirectory} cannot be locked: ${reason}; free some space on this disk`
+      : `the data directory ${dataDirectory} cannot be locked: ${reason}; remove ${directory}, which holds no data, while no node is running`;
     throw new KvorumError('DISK', message, { details, cause });
   }
   if (lock === undefined) throw folderInUse(directory, undefined);
@@ -135,7 +134,7 @@ export function folderInUse(directory: string, cause: unknown): KvorumError {
   const holder =
     pid === undefined ? 'another process' : pid === process.pid ? 'this process' : `process ${pid}`;
   const folder = dirname(directory);
-  const message = `the data folder ${folder} is in use by ${holder}: stop it, or use another folder`;
+  const message = `the data directory ${folder} is in use by ${holder}: stop it, or use another directory`;
   return new KvorumError('IDENTITY', message, { details: { path: directory, pid }, cause });
 }
 

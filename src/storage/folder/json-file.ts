@@ -27,15 +27,14 @@ export function readJsonFile(
   }
   const { checksum, ...said } = parseObject(path, text);
   const { formatVersion: found, ...fields } = said;
-  if (checksum !== checksumOf(said)) throw damaged(path, 'its checksum is of something else');
+  if (checksum !== checksumOf(said)) throw damaged(path, 'its checksum does not match');
   if (typeof found !== 'number' || found < 1) throw damaged(path, 'it has no formatVersion');
   if (found > formatVersion) {
     const message = `${path} has format ${found}, this version knows ${formatVersion}: use a newer kvorum`;
     throw new KvorumError('CORRUPT', message, { details: { path, found, known: formatVersion } });
   }
   if (found < formatVersion) {
-    const fact = `${path} has format ${found}, this version begins with ${formatVersion}`;
-    const message = `${fact}: nothing is damaged, use the kvorum that wrote it`;
+    const message = `${path} has format ${found}, but this version needs ${formatVersion}: nothing is damaged; use the version of kvorum that wrote it`;
     throw new KvorumError('FORMAT', message, { details: { path, found, known: formatVersion } });
   }
   return fields;
@@ -95,11 +94,11 @@ function parseObject(path: string, text: string): Record<string, unknown> {
     throw damaged(path, (cause as Error).message);
   }
   if (typeof json !== 'object' || json === null || Array.isArray(json))
-    throw damaged(path, 'it holds no object');
+    throw damaged(path, 'it is not a JSON object');
   return json as Record<string, unknown>;
 }
 
 function damaged(path: string, why: string): KvorumError {
-  const message = `${path} is damaged (${why}): restore the data folder, or replace the member`;
+  const message = `${path} is damaged (${why}): restore the data directory, or replace the member`;
   return new KvorumError('CORRUPT', message, { details: { path } });
 }

@@ -30,7 +30,7 @@ export function makePrivateFolder(directory: string, report: Report<StorageEvent
     // The umask may have removed the owner's own permissions.
     if (isNew) chmodSync(directory, folderMode);
   } catch (cause) {
-    const message = `cannot make the data folder ${directory}: ${(cause as Error).message}`;
+    const message = `cannot create the data directory ${directory}: ${(cause as Error).message}`;
     throw new KvorumError('DISK', message, { cause });
   }
   // Sync even if the directory existed, because its creator or a crashed start may not have done so.

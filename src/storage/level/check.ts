@@ -73,7 +73,7 @@ export async function problemOfTable(
   const name = existsSync(join(directory, `${base}.sst`)) ? `${base}.sst` : `${base}.ldb`;
   try {
     const { size } = await stat(join(directory, name));
-    if (size !== bytes) return `its file ${name} has ${size} bytes, but was made with ${bytes}`;
+    if (size !== bytes) return `its file ${name} has ${size} bytes, but should have ${bytes}`;
     const problem = await problemOfBlocks(join(directory, name), bytes, options);
     return problem === undefined ? undefined : `its file ${name} is damaged: ${problem}`;
   } catch (error) {
@@ -106,7 +106,7 @@ export async function problemOfLogs(
       if (record.bytes.length < batchHeaderBytes) return `${place} has ${record.bytes.length} bytes`;
       const sequence = Number(record.bytes.readBigUInt64LE(0));
       if (next === undefined ? sequence > lastSequence + 1 : sequence !== next) {
-        return `${place} begins with operation ${sequence}, where ${next ?? lastSequence + 1} was due`;
+        return `${place} starts at sequence number ${sequence}, expected ${next ?? lastSequence + 1}`;
       }
       next = sequence + record.bytes.readUInt32LE(8);
     }

@@ -34,7 +34,7 @@ export async function readManifest(directory: string): Promise<Manifest | string
   if (!existsSync(join(directory, 'CURRENT'))) return 'its file CURRENT is missing';
   const name = /^(MANIFEST-\d+)\n$/.exec(await readFile(join(directory, 'CURRENT'), 'latin1'))?.[1];
   if (name === undefined || !existsSync(join(directory, name))) {
-    return 'its file CURRENT does not name a MANIFEST that is there';
+    return 'its file CURRENT does not name an existing MANIFEST';
   }
   const manifest = { firstLog: 0, lastSequence: 0, tables: new Map<number, number>() };
   let badOffset: number | undefined;
@@ -45,7 +45,7 @@ export async function readManifest(directory: string): Promise<Manifest | string
     if (record.kind === 'bad' || badOffset !== undefined)
       return `its file ${name} is damaged at offset ${badOffset}`;
     const fields = new FieldReader(record.bytes);
-    while (!fields.atEnd) if (!takeField(fields, manifest)) return `its file ${name} cannot be understood`;
+    while (!fields.atEnd) if (!takeField(fields, manifest)) return `its file ${name} cannot be parsed`;
   }
   return manifest;
 }

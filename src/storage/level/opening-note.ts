@@ -20,10 +20,11 @@ export function beginOpening(directory: string): void {
   if (ended >= endedMax) {
     endOpening(directory);
     const store = basename(directory);
-    const place = `the store ${store} in ${dirname(directory)}`;
-    const fact = `the last ${ended} processes that opened ${place} ended while they did`;
-    const advice = 'it counts as damaged; if they were killed, start again';
-    throw new KvorumError('CORRUPT', `${fact}: ${advice}`, { details: { path: directory, store } });
+    throw new KvorumError(
+      'CORRUPT',
+      `the last ${ended} processes died while opening the store ${store} in ${dirname(directory)}, so it is treated as damaged; if they were killed, start the node again`,
+      { details: { path: directory, store } },
+    );
   }
   try {
     writePrivateFile(notePath(directory), String(ended + 1));

@@ -158,7 +158,7 @@ async function openDatabase(
 
 async function findHistoryDamage(directory: string, historyDirectory: string): Promise<string | undefined> {
   const hasMain = existsSync(join(directory, 'CURRENT'));
-  if (hasMain && !existsSync(historyDirectory)) return `its folder ${historyFolder} is missing`;
+  if (hasMain && !existsSync(historyDirectory)) return `its directory ${historyFolder} is missing`;
   const damage = await findStoreDamage(historyDirectory, historyCheckBytesMax);
   return damage === undefined ? undefined : `in ${historyFolder}, ${damage}`;
 }
@@ -223,7 +223,7 @@ export class LevelStore implements OpenStore {
   }
 
   writeBatch(operations: Iterable<StoreOperation>, done: Done, isAwaited = false): void {
-    assert(!this.writing, 'a batch is under way already');
+    assert(!this.writing, 'a batch is already in progress');
     const poison = this.poison;
     if (poison !== undefined) {
       setImmediate(() => done(poison));

@@ -38,11 +38,11 @@ export async function problemOfBlocks(
   bytes: number,
   options: TableCheckOptions = {},
 ): Promise<string | undefined> {
-  if (bytes < footerBytes) return 'it is shorter than the end of a table';
+  if (bytes < footerBytes) return 'it is shorter than a table footer';
   const file = await open(path, 'r');
   try {
     const footer = await read(file, { offset: bytes - footerBytes, bytes: footerBytes });
-    if (footer.readBigUInt64LE(footerBytes - 8) !== magic) return 'it does not end as a table';
+    if (footer.readBigUInt64LE(footerBytes - 8) !== magic) return 'it has no valid table footer';
     const handles = new FieldReader(footer);
     // The metaindex lists the filter block, and the index the data blocks.
     const [metaindex, index] = [placeIn(handles), placeIn(handles)];
@@ -184,5 +184,5 @@ async function read(file: FileHandle, { offset, bytes }: Place): Promise<Buffer>
 }
 
 function wrongBlock({ offset, bytes }: Place): string {
-  return `its block of ${bytes} bytes at offset ${offset} has another checksum`;
+  return `its block of ${bytes} bytes at offset ${offset} does not match its checksum`;
 }

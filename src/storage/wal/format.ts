@@ -110,8 +110,7 @@ export function decodeSegmentHeader(given: Uint8Array): SegmentHeader | string {
   const version = bytes.readUInt32LE(8);
   if (!hasHeaderChecksum(bytes)) return 'the checksum of its header is wrong';
   if (version > walFormatVersion) {
-    const known = `this kvorum reads up to ${walFormatVersion}`;
-    return `it has format version ${version} and ${known}: use a newer kvorum`;
+    return `it has format version ${version} and this kvorum reads up to ${walFormatVersion}: use a newer kvorum`;
   }
   if (version === 0) return 'it has no format version';
   const clusterIdBytes = bytes.readUInt16LE(36);

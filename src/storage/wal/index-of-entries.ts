@@ -106,7 +106,7 @@ export class WalIndex {
     if (index > this.lastIndex) return `the log's base ${index} is above its last entry ${this.lastIndex}`;
     const known = this.termAt(index);
     if (known !== undefined && known !== term)
-      return `the base ${index} has term ${term}, the entry ${known}`;
+      return `the base ${index} has term ${term}, but that entry has term ${known}`;
     return undefined;
   }
 

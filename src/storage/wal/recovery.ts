@@ -199,14 +199,12 @@ class Recovery {
       throw corruptLog(path, 16, `its header says that it is segment ${header.segmentNumber}`);
     }
     if (header.clusterId !== clusterId || header.nodeId !== nodeId) {
-      const found = `node ${header.nodeId} of cluster ${header.clusterId}`;
-      const wanted = `node ${nodeId} of cluster ${clusterId}`;
-      const message = `${path} is the log of ${found}, not of ${wanted}: wrong data folder?`;
+      const message = `${path} is the log of node ${header.nodeId} of cluster ${header.clusterId}, not of node ${nodeId} of cluster ${clusterId}: check the data directory`;
       throw new KvorumError('IDENTITY', message, { details: { file: path, offset: 36 } });
     }
     const size = file.sizeSync();
     if (size < header.capacityBytes) {
-      throw corruptLog(path, size, `the file ends here, but was made with ${header.capacityBytes} bytes`);
+      throw corruptLog(path, size, `the file ends here, but should have ${header.capacityBytes} bytes`);
     }
     return {
       number: segmentNumber,
@@ -246,12 +244,11 @@ class Recovery {
       throw corruptLog(
         segment.path,
         offset,
-        `a batch says that it ends with ${lastIndex}, it ends with ${found}`,
+        `a batch declares last index ${lastIndex}, but ends with ${found}`,
       );
     }
     if (commitIndex > lastIndex || commitIndex < this.commitIndex) {
-      const change = `from ${this.commitIndex} to ${commitIndex}`;
-      const problem = `the commit index goes ${change} in a log up to ${lastIndex}`;
+      const problem = `the commit index goes from ${this.commitIndex} to ${commitIndex} in a log that ends at ${lastIndex}`;
       throw corruptLog(segment.path, offset, problem);
     }
     this.commitIndex = commitIndex;
@@ -307,8 +304,7 @@ class Recovery {
     }
     index.startSegment();
     if (start.lastIndex === index.lastIndex) return undefined;
-    const found = `it ends with ${index.lastIndex}`;
-    return `the segment says that the one before ends with ${start.lastIndex}, ${found}`;
+    return `the previous segment should end with entry ${start.lastIndex}, but ends with ${index.lastIndex}`;
   }
 
   /** Runs the final checks, and only then repairs the log. */
@@ -320,19 +316,17 @@ class Recovery {
     const problem = index.forgetBelowBase();
     if (problem !== undefined) throw corruptLog(active.path, this.offset, problem);
     if (index.lastIndex < appliedIndexFloor) {
-      const reached = `the log ends here with entry ${index.lastIndex}`;
       throw corruptLog(
         active.path,
         this.offset,
-        `${reached}, but the store has applied ${appliedIndexFloor}`,
+        `the log ends here with entry ${index.lastIndex}, but the store has applied ${appliedIndexFloor}`,
       );
     }
     if (index.baseIndex > appliedIndexFloor) {
-      const begins = `the log begins after entry ${index.baseIndex}`;
       throw corruptLog(
         active.path,
         this.offset,
-        `${begins}, but the store has applied only ${appliedIndexFloor}`,
+        `the log begins after entry ${index.baseIndex}, but the store has applied only ${appliedIndexFloor}`,
       );
     }
     this.repair();

@@ -310,7 +310,7 @@ export class Wal {
     }
     const started = this.writer.start(this.waiting, this.knownCommitIndex, (batch) => this.synced(batch));
     if (started || !this.closing || !this.writer.isShortOfSpace) return;
-    this.failure = new KvorumError('NO_SPACE', 'the log was closed while it waited for room on the disk');
+    this.failure = new KvorumError('NO_SPACE', 'the log was closed while it waited for disk space');
     this.finishClose();
   }
 

@@ -7,7 +7,7 @@ import type { LeaderCommandRule } from '../rule.js';
 export const raiseFormat: LeaderCommandRule<RaiseFormatCommand> = {
   apply({ change, software }, run, { level }) {
     // Entries of an unsupported level are normally rejected before they are appended.
-    checkKnownLevel(level, software, 'the log goes to');
+    checkKnownLevel(level, software, 'the log upgrades to');
     run.formatLevel = Math.max(run.formatLevel, level);
     run.effects.number(run.formatLevel);
     return change.result('OK', 0);

@@ -44,7 +44,7 @@ export class Ending implements Load {
   }
 
   provide(): void {
-    assert(false, 'the end of a lease loads nothing');
+    assert(false, 'lease deletion does not prefetch');
   }
 
   close(): void {

@@ -14,7 +14,7 @@ export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
       change.begin(run);
       run.load = new Ending(firstOf(tables.leases.due(run.clusterTimeMs)));
     }
-    assert(run.load instanceof Ending, 'another command is under way');
+    assert(run.load instanceof Ending, 'another command is in progress');
     return run.load.isDone(scope) ? change.result('OK', change.count) : undefined;
   },
 };

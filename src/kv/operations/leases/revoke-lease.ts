@@ -21,7 +21,7 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
     if (lease === undefined) return change.result('LEASE_NOT_FOUND', 0);
     if (!mayUse(lease.owner, run.principal)) return change.result('DENIED', 0);
     run.load ??= new Ending([lease]);
-    assert(run.load instanceof Ending, 'another command is under way');
+    assert(run.load instanceof Ending, 'another command is in progress');
     return run.load.isDone(scope) ? change.result('OK', change.count) : undefined;
   },
 };

@@ -145,7 +145,7 @@ export class Plan implements Load {
 
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     this.waitsFor = undefined;
-    defined(this.loading, 'what a transaction loads').provide(range, records);
+    defined(this.loading, 'the prefetch of a transaction').provide(range, records);
   }
 
   close(): void {
