@@ -1,5 +1,5 @@
-// What happens to a state machine in its property tests: random commands of few keys and few sessions,
-// groups, removals, reads and crashes, at random moments.
+// Generators for the state machine's property tests: random commands over a few keys and sessions,
+// interleaved with flushes, garbage collection, reads and crashes.
 
 import fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
@@ -9,7 +9,7 @@ import type { TwinRange } from './twin.js';
 import { transactionOf } from './twin-transactions.js';
 
 const utf8Key = (text: string): string => toByteString(Buffer.from(text));
-// U+1F600 sorts before U+FF5E in UTF-16 and after it in bytes (reliability.md row 95).
+// U+1F600 sorts before U+FF5E in UTF-16 and after it in bytes.
 export const keys = [
   '',
   'a',
@@ -26,7 +26,7 @@ export const keys = [
   utf8Key('~'),
 ];
 const keyOf = fc.constantFrom(...keys);
-/** No client can write an empty key, and under a lease it has no record of its own. */
+/** Excludes the empty key, which clients cannot write and which has no lease record of its own. */
 const leasedKeyOf = fc.constantFrom(...keys.filter((key) => key !== ''));
 const spanOf = fc.oneof(
   fc.record({ start: keyOf, end: fc.option(keyOf, { nil: undefined }) }),
@@ -45,7 +45,7 @@ const conditionOf = fc.oneof(
 
 const leaseIdOf = fc.integer({ min: 1, max: 3 });
 
-/** Most hold of nothing. */
+/** Most generated guards fail. */
 const guardOf = fc.oneof(
   { weight: 9, arbitrary: fc.constant({}) },
   {
@@ -103,12 +103,12 @@ const operationOf: fc.Arbitrary<ClientOperation> = fc.oneof(
   },
 );
 
-/** When the sessions' ids were drawn; most lie in the future of the first entries. */
+/** The creation times of the sessions. Most are later than the first entries. */
 const createdOf: Readonly<Record<string, number>> = { s1: 0, s2: 20_000, s3: 70_000, s4: 130_000, s5: 0 };
 
-/** In whose names the sessions are used; nobody's: ''. */
+/** The principal of each session; '' is anonymous. */
 const userOf: Readonly<Record<string, string>> = { s1: '', s2: 'ada', s3: 'bob', s4: 'ada', s5: 'bob' };
-/** Now and then it is somebody else who uses one. */
+/** Occasionally a different principal uses the session. */
 const strangerOf = fc.oneof(
   { weight: 9, arbitrary: fc.constant(undefined) },
   { weight: 1, arbitrary: fc.constantFrom('', 'ada', 'bob') },
@@ -118,9 +118,7 @@ function principalOf(user = ''): { readonly principal?: string } {
   return user === '' ? {} : { principal: user };
 }
 
-/**
- * Sequences are drawn close together and ids from few, so that repeats, gaps and unknown sessions are common.
- */
+/** Uses few ids and nearby sequences, so that retries, gaps and unknown sessions are common. */
 export const commandOf: fc.Arbitrary<Command> = fc.oneof(
   {
     weight: 12,

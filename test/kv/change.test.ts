@@ -1,5 +1,5 @@
-// A change: one revision for all that a command writes, numbered in its order, and none for one that writes
-// nothing.
+// The write transaction: a command's writes share one revision and are numbered in order, and a command
+// without writes uses no revision.
 
 import { describe, expect, it } from 'vitest';
 import { Hash64 } from '../../src/base/hash.js';
@@ -20,8 +20,8 @@ function begun(): { layers: Layers; change: Change; effects: Hash64; run: Parame
   return { layers, change, effects, run };
 }
 
-describe('a change', () => {
-  it('takes its revision with the first write and counts sub from 0', () => {
+describe('a write transaction', () => {
+  it('allocates its revision on the first write and numbers writes from 0', () => {
     const { layers, change, run } = begun();
     expect(change.result('OK', 0)).toEqual({ code: 'OK', revision: 0, count: 0 });
     change.put('a', bytes('1'), undefined, 0);
@@ -56,7 +56,7 @@ describe('a change', () => {
     expect([...layers.freeze().operations([])]).toContainEqual({ type: 'delete', key: 'T/a' });
   });
 
-  it('goes into the state hash with every write and keeps the content hash', () => {
+  it('adds every write to the state hash and updates the content hash', () => {
     const hashes = new Set<string>();
     const { layers, change, effects } = begun();
     const empty = hashHex(change.content.high, change.content.low);

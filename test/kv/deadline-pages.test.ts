@@ -1,4 +1,4 @@
-// The deadlines of leases that are kept, as the store has them: in pages, the same wherever groups end.
+// The deadlines of renewed leases are stored in pages, regardless of when flushes happen.
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import { Bench, machineOf, plainSoftware } from './helpers.js';
 
 const ttlMs = 5_000;
 
-/** A table, and the records that its groups have left. */
+/** A lease table and the records that it has flushed. */
 class Stored {
   table = new LeaseTable();
   readonly records = new Map<ByteString, Uint8Array>();
@@ -53,7 +53,7 @@ function idsOfPage(count: number): number[] {
   return Array.from({ length: count }, (_, at) => 7 + at * pageCount);
 }
 
-it('leases that are kept take a record for each page, and have their deadlines after a start', () => {
+it('renewed leases use one record per page and keep their deadlines after a restart', () => {
   const stored = new Stored();
   const ids = Array.from({ length: 3 * pageCount }, (_, at) => at + 1);
   stored.grant(ids);
@@ -75,7 +75,7 @@ it('a lease whose page is full has its deadline in its own record', () => {
   expect(new Set(stored.deadlines)).toEqual(new Set([1_000 + ttlMs]));
 });
 
-it('a state of an earlier level gets no page', () => {
+it('an earlier format level writes no pages', () => {
   const bench = new Bench();
   const software = { formatLevelMax: 2, commandLevels: { ...plainSoftware.commandLevels, deadlinePages: 2 } };
   bench.machine = machineOf(bench.store, software);
@@ -92,7 +92,7 @@ it('a state of an earlier level gets no page', () => {
   expect(pagesAfterKeeping()).toBe(1);
 });
 
-it('records and their hash are the same wherever groups end and nodes start', () => {
+it('records and their hash do not depend on when flushes and restarts happen', () => {
   const step = fc.record({
     what: fc.constantFrom('grant', 'keep', 'keep', 'remove'),
     id: fc.constantFrom(1, 2, ...idsOfPage(3)),
@@ -117,7 +117,7 @@ it('records and their hash are the same wherever groups end and nodes start', ()
   fc.assert(property, { numRuns: 300 });
 });
 
-it('a page that is cut, changed, or has a lease that does not belong there is damage', () => {
+it('a page that is truncated, modified or holds the wrong lease is corrupt', () => {
   const stored = new Stored();
   stored.grant(idsOfPage(2));
   stored.keep(idsOfPage(2), 1_000);

@@ -1,6 +1,6 @@
-// An ordered store for tests whose work waits until the test lets it happen, one step at a time: a fetch sees
-// the store as it was when it was called and answers later; a batch becomes visible at one step and resolves
-// at another, so that reads meet every order that LevelDB's thread pool can produce.
+// An ordered store that the test advances one step at a time. A fetch sees the store as of its call and
+// completes later. A batch becomes visible in one step and completes in another. Reads thus meet every
+// ordering that LevelDB's thread pool can produce.
 
 import type { Done } from '../../src/base/env.js';
 import {
@@ -87,20 +87,20 @@ export class FakeStore implements OrderedStore {
     this.sortedKeys = undefined;
   }
 
-  /** Lets one waiting step happen; `choice` picks which. */
+  /** Runs the pending step at index `choice`. */
   step(choice = 0): void {
     const [task] = this.tasks.splice(choice % Math.max(1, this.tasks.length), 1);
     task?.();
   }
 
-  /** Lets everything happen, in order. */
+  /** Runs all pending steps in order. */
   drain(): void {
     while (this.tasks.length > 0) this.step();
   }
 
   /**
-   * What a new process finds. A batch under way survives in whole or not at all, but for the first
-   * `historyLeft` records of its history; where that is odd, what it removes of history is still there.
+   * The store after a crash. A batch in progress survives entirely or not at all, except for its first
+   * `historyLeft` history records. If that number is odd, the batch's history deletions are lost.
    */
   crash(batchSurvives: boolean, historyLeft = 0): FakeStore {
     const before = new Map(this.records);
@@ -116,7 +116,7 @@ export class FakeStore implements OrderedStore {
     return next;
   }
 
-  /** The first `count` records of history of a batch, and nothing else of it. */
+  /** Writes only the first `count` history records of a batch. */
   leave(operations: Iterable<StoreOperation>, count: number): void {
     let left = count;
     for (const operation of operations) {

@@ -1,5 +1,5 @@
-// Format levels in the state: where they begin, how they are raised, what is above them has no effect, and
-// nothing of a higher one is touched by older software.
+// Format levels: the initial level, upgrades, rejection of commands above the level, and older software
+// leaving newer state untouched.
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -10,13 +10,13 @@ import type { StateMachine } from '../../src/kv/state-machine.js';
 import { FakeStore } from './fake-store.js';
 import { command, del, expireTables, machineOf, put } from './helpers.js';
 
-/** Knows level 3, to which `delete` belongs; `put` belongs to level 2. */
+/** Supports level 3, which introduces `delete`. `put` belongs to level 2. */
 const newer: Software = {
   formatLevelMax: 3,
   commandLevels: { ...thisSoftware.commandLevels, put: 2, delete: 3 },
 };
 
-/** Knows nothing above the first level. */
+/** Supports only level 1. */
 const first: Software = { ...thisSoftware, formatLevelMax: 1 };
 
 class Node {
@@ -65,7 +65,7 @@ function errorOf(work: () => unknown): KvorumError {
 }
 
 describe('the format level of the state', () => {
-  it('begins with what the formation names, in the state hash and in the store', () => {
+  it('starts at the bootstrap entry’s level, in the state hash and in the store', () => {
     const [low, high] = [new Node(), new Node()];
     expect(low.machine.formatLevel).toBe(1);
     low.form(1);
@@ -80,7 +80,7 @@ describe('the format level of the state', () => {
     }).toThrow(/only entry 1/);
   });
 
-  it('is raised, within the entry, and never goes down', () => {
+  it('is upgraded within the entry and never decreases', () => {
     const node = new Node();
     node.form(1);
     const before = command(put('a', '1'), 1);
@@ -104,7 +104,7 @@ describe('the format level of the state', () => {
     expect(new Node(newer, node.store.crash(false)).machine.formatLevel).toBe(3);
   });
 
-  it('goes into the state hash when it is raised', () => {
+  it('changes the state hash when it is upgraded', () => {
     const hashes = [undefined, 1, 2, 3].map((level) => {
       const node = new Node();
       node.form(1);
@@ -114,7 +114,7 @@ describe('the format level of the state', () => {
     expect(new Set(hashes).size).toBe(4);
   });
 
-  it('cannot be read from a part of an entry', () => {
+  it('is not visible from a partly applied entry', () => {
     const node = new Node();
     node.form(1);
     const range: ClientOperation = { kind: 'deleteRange', start: '', end: undefined };
@@ -131,7 +131,7 @@ describe('the format level of the state', () => {
 });
 
 describe('an operation above the level of the state', () => {
-  it('has no effect, opens no session, and its outcome is not kept', () => {
+  it('has no effect, opens no session and caches no result', () => {
     const node = new Node();
     node.form(1);
     const first = command(put('a', '1'), 1);
@@ -139,7 +139,7 @@ describe('an operation above the level of the state', () => {
     expect([node.machine.revision, node.machine.sizeOf('sessions')]).toEqual([0, 0]);
     expect(node.machine.get('a')).toBeUndefined();
     node.apply(raise(2));
-    // The same command, as a client sends it again.
+    // The client retries the same command.
     expect(codes(node.apply(first))).toEqual(['OK']);
     expect(codes(node.apply(command(del('a'), 2), command(put('b', '1'), 3)))).toEqual(['UNSUPPORTED', 'OK']);
     expect(node.machine.revision).toBe(2);
@@ -148,7 +148,7 @@ describe('an operation above the level of the state', () => {
     expect(node.machine.get('a')).toBeUndefined();
   });
 
-  it('leaves the same state on software of every version that knows it', () => {
+  it('leaves the same state on every software version that supports it', () => {
     const newest: Software = { ...newer, formatLevelMax: 9 };
     const nodes = [new Node(newer), new Node(newest)];
     for (const node of nodes) {
@@ -161,13 +161,13 @@ describe('an operation above the level of the state', () => {
   });
 });
 
-describe('a command of the leader above the level of the state', () => {
+describe('a leader command above the level of the state', () => {
   const ahead: Software = {
     formatLevelMax: 2,
     commandLevels: { ...thisSoftware.commandLevels, expireTables: 2 },
   };
 
-  it('has no effect but on the state hash, until the level is raised', () => {
+  it('affects only the state hash until the level is upgraded', () => {
     const node = new Node(ahead);
     const idle = new Node(ahead);
     for (const each of [node, idle]) {
@@ -191,7 +191,7 @@ describe('a command of the leader above the level of the state', () => {
 });
 
 describe('older software', () => {
-  it('refuses a store of a higher level, which is no damage', () => {
+  it('rejects a store of a higher level without calling it corrupt', () => {
     const node = new Node();
     node.form(2);
     node.write();
@@ -204,7 +204,7 @@ describe('older software', () => {
     expect(new Node(first, node.store).machine.formatLevel).toBe(1);
   });
 
-  it('stops at an entry that raises the level above it, and at a formation above it', () => {
+  it('stops at an upgrade or bootstrap entry with an unsupported level', () => {
     const node = new Node(first);
     expect(errorOf(() => node.form(2)).code).toBe('FORMAT');
     node.form(1);
@@ -214,7 +214,7 @@ describe('older software', () => {
     expect(node.machine.formatLevel).toBe(1);
   });
 
-  it('takes what it knows', () => {
+  it('accepts the levels that it supports', () => {
     expect(() => checkKnownLevel(1, first, 'x')).not.toThrow();
   });
 });

@@ -1,5 +1,4 @@
-// Groups, restarts, hashes, the records of the store, and the layers that bridge the time until a group is
-// durable.
+// Flushes, restarts, hashes, store records, and the memtables that serve reads until a flush is durable.
 
 import { describe, expect, it } from 'vitest';
 import { defined } from '../../src/base/assert.js';
@@ -33,7 +32,7 @@ import {
   text,
 } from './helpers.js';
 
-/** Makes the applied record say that these are the hashes of all records of tables. */
+/** Rewrites the applied record so that its table hash is the sum of these hashes. */
 function vouchForTables(store: FakeStore, hashes: readonly (readonly [number, number])[]): void {
   const applied = decodeApplied(defined(store.records.get(appliedKey), 'the applied record'));
   const sum = new ContentHash();
@@ -49,8 +48,8 @@ function loadError(store: FakeStore): Error | undefined {
   return result;
 }
 
-describe('groups', () => {
-  it('are one batch that ends with what it is the state of', () => {
+describe('flushes', () => {
+  it('are one batch that ends with the applied record', () => {
     const bench = new Bench();
     expect(bench.machine.freeze()).toBeUndefined();
     bench.runAll([put('a', '1'), put('a', '2'), put('b', '3')]);
@@ -85,7 +84,7 @@ describe('groups', () => {
     expect(() => bench.machine.writeResolved()).toThrow(/no memtable was frozen/);
   });
 
-  it('carry entries without effects forward', () => {
+  it('advance the applied index for entries without effects', () => {
     const bench = new Bench();
     bench.machine.applyEntry({ index: 1, term: 4, times: undefined, commands: [] });
     bench.write();
@@ -94,7 +93,7 @@ describe('groups', () => {
     expect(bench.machine.stateHash).not.toBe('0'.repeat(16));
   });
 
-  it('estimate their size closely enough to be cut by it', () => {
+  it('estimate their size closely enough to limit it', () => {
     const bench = new Bench();
     bench.runAll(Array.from({ length: 500 }, (_, i) => put(`key${i}`, 'x'.repeat(256))));
     const estimate = bench.machine.activeBytes;
@@ -125,7 +124,7 @@ describe('groups', () => {
 });
 
 describe('restart', () => {
-  it('finds times, hashes and revision of the last durable group and goes on from there', () => {
+  it('resumes with the times, hashes and revision of the last durable flush', () => {
     const bench = new Bench();
     bench.nowMs = 1_234;
     bench.runAll([put('a', '1'), put('b', '2')]);
@@ -156,7 +155,7 @@ describe('restart', () => {
     expect(bench.machine.sizeOf('sessions')).toBe(600);
   });
 
-  it('refuses a newer format, damage, and data without its applied record', () => {
+  it('rejects a newer format, corruption, and data without an applied record', () => {
     const bench = new Bench();
     bench.run(put('a', '1'));
     bench.write();
@@ -179,7 +178,7 @@ describe('restart', () => {
       sealRecord(asBuffer(change(copy)));
     expect(broken(sealed(set(3, 7)))?.message).toMatch(/use a newer kvorum/);
     expect(broken(sealed(set(3, 2)))?.message).toMatch(/has format 2/);
-    // A flipped bit makes no newer kvorum: that would be no damage, and nobody would mend it.
+    // A flipped bit must not look like a newer format, which would never be repaired.
     const flipped = broken(set(3, 34));
     expect(flipped?.message).toMatch(/does not match its checksum/);
     expect(KvorumError.is(flipped) && flipped.details['newerFormat']).toBeUndefined();
@@ -229,7 +228,7 @@ describe('hashes', () => {
     expect(chained(0, 0, 'a')).toBe(hashes[0]);
   });
 
-  it('chain what a session acknowledged and when it ends', () => {
+  it('chain a session’s acknowledged sequence and deadline', () => {
     const chained = (acknowledged: number, created: number): string => {
       const bench = new Bench();
       bench.one(command(del('a'), 1, { created }));
@@ -240,12 +239,12 @@ describe('hashes', () => {
     expect(new Set(hashes).size).toBe(3);
   });
 
-  it('tell replicas apart of which one ends a session that the other keeps', () => {
+  it('differ if one replica expires a session that the other keeps', () => {
     const replicas = [0, 1].map((change) => {
       const bench = new Bench();
       bench.one(command(del('a'), 1));
       bench.write();
-      // The other replica has, by some fault, another deadline.
+      // Simulate a fault that gives the other replica a different deadline.
       const [key, record] = defined(
         [...bench.store.records].find(([name]) => name.startsWith('S/')),
         'the session',
@@ -264,7 +263,7 @@ describe('hashes', () => {
     expect(replicas[0]?.after).not.toBe(replicas[1]?.after);
   });
 
-  it('of the content depend on the records only, not on the way there', () => {
+  it('of the content depend only on the live records, not on history', () => {
     const one = new Bench();
     one.runAll([put('x', ''), put('a', '1'), del('x')]);
     const content = new ContentHash();
@@ -298,8 +297,8 @@ describe('hashes', () => {
   });
 });
 
-describe('layers', () => {
-  it('stay while a fetch is open that began before their batch was durable, and go in order', () => {
+describe('memtables', () => {
+  it('stay while a fetch that predates their flush is open, and are dropped in order', () => {
     const layers = new Layers(new FakeStore(), 0);
     const before = layers.openHold();
     layers.freeze();
@@ -317,7 +316,7 @@ describe('layers', () => {
     expect(() => layers.closeHold(after)).toThrow(/not open/);
   });
 
-  it('answer with the newest of several that are kept', () => {
+  it('return the latest version when several are pinned', () => {
     const layers = new Layers(new FakeStore(), 0);
     const hold = layers.openHold();
     for (let revision = 1; revision <= 3; revision++) {
@@ -347,7 +346,7 @@ describe('layers', () => {
     expect(layers.versionInMemory('a')).toBeUndefined();
   });
 
-  it('are let go by a delete range that is done, and by pages and counts once they have merged them', () => {
+  it('are released when a range delete finishes, and when a page or count has merged them', () => {
     const bench = new Bench();
     bench.runAll(Array.from({ length: 3_500 }, (_, i) => put(`k${i}`, '')));
     bench.write();
@@ -369,7 +368,7 @@ describe('layers', () => {
     expect([mostKept, keptBeforeCountEnds, bench.machine.keptGroups]).toEqual([0, 0, 0]);
   });
 
-  it('find keys in thousands of unsorted ones', () => {
+  it('find keys among thousands of unsorted ones', () => {
     const bench = new Bench();
     const keys = Array.from({ length: 3_000 }, (_, i) => `k${(i * 7_919) % 3_000}`);
     for (let from = 0; from < keys.length; from += 500) {
@@ -383,7 +382,7 @@ describe('layers', () => {
 });
 
 describe('records', () => {
-  it('of history sort by revision and place', () => {
+  it('of history sort by revision and position', () => {
     const keys = [
       versionKey(1, 0),
       versionKey(1, 1),
@@ -398,7 +397,7 @@ describe('records', () => {
     expect(new Set(keys.map((key) => key.length))).toEqual(new Set([14]));
   });
 
-  it('are refused when they are not what they should be', () => {
+  it('are rejected when malformed', () => {
     expect(() => decodeLive(new Uint8Array(47), 'L/a')).toThrow(/47 bytes/);
     expect(() => decodeLive(new Uint8Array(60).fill(0xff), 'L/a')).toThrow(/does not match its checksum/);
     const huge = sealRecord(Buffer.alloc(60, 0xff));

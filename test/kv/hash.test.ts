@@ -1,5 +1,5 @@
-// The hash of which all hashes of the state are made. Members compare theirs and records carry it, so it is
-// the same on every machine and in every version: these were made by the first one.
+// The hash function behind all state hashes. Members compare hashes and records store them, so it must be the
+// same on every machine and in every version. The expected values come from the first version.
 
 import { expect, test } from 'vitest';
 import { Hash64 } from '../../src/base/hash.js';
@@ -13,7 +13,7 @@ const known: readonly (readonly [length: number, hash: string])[] = [
   [9001, '17368e988d2b2775'],
 ];
 
-test.each(known)('%i bytes have the hash that they always had, wherever they stand', (length, expected) => {
+test.each(known)('%i bytes have their known hash at any offset', (length, expected) => {
   for (const offset of [0, 1, 2]) {
     const all = Uint8Array.from({ length: length + offset }, (_, i) => ((i + 1 - offset) * 31) & 0xff);
     const hash = new Hash64()

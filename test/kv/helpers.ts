@@ -1,4 +1,4 @@
-// Short ways to build commands and entries, and to run a state machine over a FakeStore without delays.
+// Helpers that build commands and entries, and run a state machine synchronously over a `FakeStore`.
 
 import { toByteString, toBytes } from '../../src/base/bytes.js';
 import { defined } from '../../src/base/assert.js';
@@ -62,7 +62,7 @@ export function command(operation: ClientOperation, sequence: number, stamp: Sta
   };
 }
 
-/** A machine that is not loaded yet: of this software and its tables, where the test names no others. */
+/** An unloaded state machine. By default it uses this software's levels and tables. */
 export function machineOf(
   store: OrderedStore,
   software: Software = thisSoftware,
@@ -72,11 +72,11 @@ export function machineOf(
   return new StateMachine(store, software, kinds, cacheBytesMax);
 }
 
-/** A state that was never raised takes all commands there are. */
+/** Puts every command at level 1, so that tests need no upgrade. */
 const levelOne = Object.fromEntries(Object.keys(commandLevels).map((kind) => [kind, 1]));
 export const plainSoftware: Software = { ...thisSoftware, commandLevels: levelOne as typeof commandLevels };
 
-/** Loads a machine from a store that answers at once. */
+/** Loads a state machine from a store that responds immediately. */
 export function openMachine(store: FakeStore, cacheBytesMax = 1_000_000): StateMachine {
   const machine = machineOf(store, plainSoftware, tableKinds, cacheBytesMax);
   let outcome: Error | 'none' | undefined;
@@ -93,7 +93,7 @@ export class Bench {
   nowMs = 0;
   private sequence = 0;
 
-  /** One entry with these commands. */
+  /** Applies one entry with these commands. */
   entry(...commands: Command[]): readonly CommandResult[] {
     const entry = {
       index: this.machine.appliedIndex + 1,
@@ -114,7 +114,7 @@ export class Bench {
     return defined(this.entry(single)[0], 'the result');
   }
 
-  /** One operation as the next one of the bench's own session. */
+  /** Runs one operation as the next sequence of the default session. */
   run(operation: ClientOperation): CommandResult {
     this.sequence++;
     return this.one(command(operation, this.sequence, { session: 'bench', acknowledged: this.sequence - 1 }));
@@ -129,7 +129,7 @@ export class Bench {
     return this.entry(...commands);
   }
 
-  /** Freezes and writes a group. */
+  /** Flushes the memtable. */
   write(): void {
     this.startWrite();
     this.store.drain();
@@ -140,13 +140,13 @@ export class Bench {
     if (operations !== undefined) this.store.writeBatch(operations, () => this.machine.writeResolved());
   }
 
-  /** A new process on what is durable. */
+  /** Restarts from the durable state. */
   restart(): void {
     this.store = this.store.crash(false);
     this.machine = openMachine(this.store);
   }
 
-  /** Starts a range; the page is in the returned holder once the store has answered. */
+  /** Starts a range read. The returned object gets the page once the store has responded. */
   startRange(query: Partial<RangeQuery>): { page?: RangePage; error?: Error } {
     const holder: { page?: RangePage; error?: Error } = {};
     this.machine.range({ ...wholeRange, ...query }, (error, page) => {

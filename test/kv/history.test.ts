@@ -1,4 +1,4 @@
-// Reads of history that a compaction overtakes, on one replica.
+// History reads that overlap with a compaction, on one replica.
 
 import { expect, test } from 'vitest';
 import { subMax } from '../../src/kv/records/schema.js';
@@ -14,7 +14,7 @@ function removeAll(bench: Bench): void {
   }
 }
 
-test('the history of a key goes on where it was, and ends where it was compacted meanwhile', () => {
+test('a key history read resumes at its position and stops at a concurrent compaction', () => {
   const bench = new Bench();
   for (let i = 1; i <= 60; i++) bench.run(put('a', String(i)));
   bench.write();
@@ -35,7 +35,7 @@ test('the history of a key goes on where it was, and ends where it was compacted
 });
 
 test.each([false, true])(
-  'changes behind a place in the compacted revision are refused (removed: %s)',
+  'changes after a position inside the compacted revision are rejected (collected: %s)',
   (removes) => {
     const bench = new Bench();
     for (const key of 'abcd') bench.run(put(key, '1'));

@@ -1,4 +1,4 @@
-// The cache of keys by itself: what stays, that it stays within its bytes, and that nothing in it is old.
+// The key cache in isolation: eviction, its size limit, and never returning stale state.
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -11,7 +11,7 @@ const head: Head = {
   ...{ valueBytes: 5, hashHigh: 1, hashLow: 2, historyLength: 2, milestones: [] },
 };
 
-/** As a get does it. */
+/** Reads a key through the cache, as a get does. */
 function read(known: KnownKeys, key: string, value: Uint8Array): Head {
   const found = { ...head, valueBytes: value.length };
   known.set(key, found);
@@ -36,7 +36,7 @@ test('keys in use stay while others come and go', () => {
   }
 });
 
-test('it says how much it uses: more with each key, and never more than it may', () => {
+test('reported usage grows with each key and never exceeds the limit', () => {
   const known = new KnownKeys(1_000_000);
   const usedAfter = (keys: readonly string[]): number => {
     for (const key of keys) read(known, key, new Uint8Array(1_000));
@@ -49,7 +49,7 @@ test('it says how much it uses: more with each key, and never more than it may',
   expect(known.usedBytes).toBeLessThanOrEqual(1_000_000);
 });
 
-test('of more keys than there is room for, asked for in turn, some are there', () => {
+test('a cyclic scan over more keys than fit still gets hits', () => {
   const known = new KnownKeys(100_000);
   const keys = names(1_800, 'key');
   let found = 0;
@@ -63,10 +63,10 @@ test('of more keys than there is room for, asked for in turn, some are there', (
   expect(found / (19 * 1_800)).toBeGreaterThan(0.3);
 });
 
-test('who comes into use late gets its place from those who are not', () => {
+test('a key that becomes hot later displaces cold keys', () => {
   const known = new KnownKeys(100_000);
   for (const key of names(3_000, 'first')) known.set(key, head);
-  // Asked for again soon enough: within the time that a round takes.
+  // Read again within one pass of the ring.
   for (const key of names(10_000, 'cold')) {
     if (known.get('late') === undefined) known.set('late', head);
     known.set(key, head);
@@ -74,7 +74,7 @@ test('who comes into use late gets its place from those who are not', () => {
   }
 });
 
-test('it holds no more than its bytes, values too', () => {
+test('the size limit includes values', () => {
   const known = new KnownKeys(100_000);
   const keys = names(1_000, 'key');
   for (const key of keys) read(known, key, new Uint8Array(4_000));
@@ -83,7 +83,7 @@ test('it holds no more than its bytes, values too', () => {
   expect(held * 4_000).toBeLessThanOrEqual(100_000);
 });
 
-test('a large value is left out, and room for nothing holds nothing', () => {
+test('an oversized value is not cached, and a cache of size 0 holds nothing', () => {
   const known = new KnownKeys(100_000);
   expect(known.valueOf('key', read(known, 'key', new Uint8Array(5_000)))).toBeUndefined();
   const none = new KnownKeys(0);
@@ -91,13 +91,13 @@ test('a large value is left out, and room for nothing holds nothing', () => {
   expect(none.get('key')).toBeUndefined();
 });
 
-test('a large cache has large values, and their room again when they are gone', () => {
+test('a large cache holds large values and reuses their space when they are gone', () => {
   const known = new KnownKeys(4_000_000);
   const value = Buffer.alloc(100_000, 'large');
   const keys = names(30, 'key');
   for (const key of keys)
     expect(value.equals(known.valueOf(key, read(known, key, value)) ?? Buffer.of())).toBe(true);
-  // They are only written from now on, and others are read.
+  // From now on these keys are only written, and others are read.
   const others = names(30, 'other');
   let found = 0;
   for (let round = 0; round < 100; round++) {
@@ -112,7 +112,7 @@ test('a large cache has large values, and their room again when they are gone', 
   expect(found).toBe(30);
 });
 
-test('a write changes what is there, and the value of before is forgotten', () => {
+test('a write updates the cached head and drops the old value', () => {
   const known = new KnownKeys(100_000);
   const given = known.valueOf('key', read(known, 'key', Buffer.from('first')));
   const newer = { ...head, modRevision: 9 };
@@ -124,14 +124,14 @@ test('a write changes what is there, and the value of before is forgotten', () =
   expect(given).toEqual(Buffer.from('first'));
 });
 
-test('it takes all its bytes once it needs them', () => {
+test('the cache grows to its full size when needed', () => {
   const known = new KnownKeys(4_000_000);
   const keys = names(20_000, 'key');
   for (const key of [...keys, ...keys]) known.set(key, head);
   expect(heldOf(known, keys)).toBeGreaterThan(19_900);
 });
 
-test('keys of the same hash are told apart', () => {
+test('keys with the same hash are distinguished', () => {
   const known = new KnownKeys(100_000);
   // A collision of FNV-1a.
   known.set('declinate', head);
@@ -140,7 +140,7 @@ test('keys of the same hash are told apart', () => {
   expect([known.get('declinate')?.modRevision, known.get('macallums')?.modRevision]).toEqual([7, 9]);
 });
 
-test('whatever it tells of a key is the newest', () => {
+test('the cache only ever returns the latest state of a key', () => {
   for (const bytesMax of [300, 1_000, 10_000, 200_000]) {
     const random = new Prng(bytesMax);
     const known = new KnownKeys(bytesMax);

@@ -1,10 +1,10 @@
-// Which keys are remembered below a prefix, and below which prefixes none are: each write looks for all that
-// its key may be under, on every node.
+// Which prefixes the prefix cache holds. Depth is limited because every write looks up all prefixes of its
+// key, on every node.
 
 import { expect, test } from 'vitest';
 import { KnownPrefixes } from '../../src/kv/known-prefixes.js';
 
-test('keys are known from when their prefix was read, unless it is a deep one', () => {
+test('a prefix’s keys are cached once it is read, unless it is too deep', () => {
   const known = new KnownPrefixes(1_000_000);
   for (const depth of [1, 16, 17]) {
     const prefix = 'a/'.repeat(depth);

@@ -1,4 +1,4 @@
-// One layer by itself: versions come back as they went in, whether it keeps them as bytes or as they are.
+// One memtable in isolation: versions are returned unchanged, whether stored as bytes or as objects.
 
 import { expect, test } from 'vitest';
 import { kvLimits } from '../../src/kv/commands.js';
@@ -16,7 +16,7 @@ function versionOf(key: string, number: number, valueBytes: number): Version {
   };
 }
 
-test('versions of all sizes, over many blocks, are read and written as they were given', () => {
+test('versions of all sizes across many blocks are read and flushed unchanged', () => {
   const layer = new Layer([]);
   const versions = Array.from({ length: 200 }, (_, at) => {
     const key = `${at}`.padEnd(at % 3 === 0 ? kvLimits.keyBytesMax : 4, '\xfe');
@@ -34,7 +34,7 @@ test('versions of all sizes, over many blocks, are read and written as they were
   }
 });
 
-test('what was read stays as it is when its block is used again', () => {
+test('a version that was read stays valid when its block is reused', () => {
   const spareBlocks: Buffer[] = [];
   const first = new Layer(spareBlocks);
   first.add(versionOf('key', 1, 100));

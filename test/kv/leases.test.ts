@@ -8,7 +8,7 @@ const ttlMs = 5_000;
 const grant: ClientOperation = { kind: 'grantLease', leaseId: 1, ttlMs };
 const keep = (...leaseIds: number[]): ClientOperation => ({ kind: 'keepLeases', leaseIds });
 
-it('a lease that is kept begins its time anew, and one that has ended is not kept', () => {
+it('renewal restarts a lease’s TTL, and an ended lease cannot be renewed', () => {
   const bench = new Bench();
   bench.run(grant);
   bench.run({ kind: 'put', key: 'a', value: bytes('1'), leaseId: 1 });
@@ -17,12 +17,12 @@ it('a lease that is kept begins its time anew, and one that has ended is not kep
   expect(bench.machine.leasesAfter(0, 9)).toMatchObject([{ id: 1, deadlineMs: 4_000 + ttlMs }]);
   bench.run({ kind: 'revokeLease', leaseId: 1 });
   expect(bench.machine.get('a')).toBeUndefined();
-  // Whoever keeps it learns that it is gone.
+  // A renewal reports that the lease is gone.
   expect(bench.run(keep(1))).toMatchObject({ count: 0 });
   expect(bench.machine.leasesAfter(0, 9)).toEqual([]);
 });
 
-it('a guarded write is done while the lock has the holder that it names, and no other one', () => {
+it('a guarded write is applied only while the lock has the named holder', () => {
   const bench = new Bench();
   let sequence = 0;
   const guarded = (value: string, guard: Guard): string =>

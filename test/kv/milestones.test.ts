@@ -1,5 +1,4 @@
-// Reads of the past: any revision is as it was, however long the key's history is, and takes few reads of the
-// store.
+// Reads at past revisions are correct and take few store reads, however long the key's history is.
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -9,7 +8,7 @@ import { FakeStore } from './fake-store.js';
 import { Bench, del, put, text } from './helpers.js';
 import { historyOf, prepared, writeTo } from './snapshot-source.js';
 
-/** The key by revision, what it was before at 0. */
+/** Writes a random history, and returns the key's value at each revision from 0. */
 function written(bench: Bench, count: number, seed: number): (string | undefined)[] {
   const random = new Prng(seed);
   const values: (string | undefined)[] = [undefined];
@@ -19,14 +18,14 @@ function written(bench: Bench, count: number, seed: number): (string | undefined
       exists && random.chance(0.1) ? undefined : `${'v'.repeat(random.integer(0, 30))}${values.length}`;
     bench.run(value === undefined ? del('hot') : put('hot', value));
     values.push(value);
-    // What is read may be in the store, in a group on its way there, or in the next one.
+    // A version may be in the store, in a memtable being flushed, or in the active one.
     if (random.chance(0.01)) bench.write();
   }
   return values;
 }
 
 describe('a key with a long history', () => {
-  test('is at each revision what it was', () => {
+  test('has the right value at each revision', () => {
     const bench = new Bench();
     const values = written(bench, 1_500, 1);
     const seen = values.map((_, revision) =>
@@ -43,7 +42,7 @@ describe('a key with a long history', () => {
     }
   });
 
-  test('names no way to what was compacted, which other replicas may not know any more', () => {
+  test('writes no links to compacted versions, which other replicas may have removed', () => {
     for (const [compacted, named] of [
       [63, 64],
       [64, 0],
@@ -72,7 +71,7 @@ describe('a key with a long history', () => {
       if (key.startsWith('M/')) continue;
       expect([key, value]).toEqual([key, bench.store.records.get(key)]);
     }
-    // One that leads elsewhere is not taken.
+    // A version with a wrong skip link is rejected.
     const wrong = history.map(({ key, value }) => {
       const version = decodeVersion(value, 'hot', placeOf(key)?.revision ?? 0, 0);
       const skips = version.skips.map((skip) => ({ ...skip, revision: skip.revision + 1 }));

@@ -1,11 +1,11 @@
-// When revisions were written: what a date leads to, how exactly, and what is kept of it.
+// Revision timestamps: mapping a date to a revision, its precision, and its persistence.
 
 import { describe, expect, it } from 'vitest';
 import { MomentTable } from '../../src/kv/tables/moments.js';
 import type { StoreOperation } from '../../src/kv/store.js';
 
-describe('moments', () => {
-  it('lead from a date to the revision that was the newest in that second', () => {
+describe('revision timestamps', () => {
+  it('map a date to the revision that was current in that second', () => {
     const moments = new MomentTable();
     expect(moments.revisionAt(5, 0)).toBe(0);
     // Revisions 1 to 40, four in a second.
@@ -20,9 +20,9 @@ describe('moments', () => {
     }
   });
 
-  it('of what is not known lead nowhere', () => {
+  it('return nothing for a date that they do not cover', () => {
     const moments = new MomentTable();
-    // A state that was raised: nobody knows when its first revisions were written.
+    // In an upgraded state, the times of the first revisions are unknown.
     expect(moments.revisionAt(5, 7)).toBeUndefined();
     moments.note(7, 1_000, 1_000, 0);
     expect(moments.revisionAt(5, 8)).toBeUndefined();
@@ -33,7 +33,7 @@ describe('moments', () => {
     expect(moments.revisionAt(10_500, 12)).toBe(11);
   });
 
-  it('are told less exactly the older they are, where there are many', () => {
+  it('lose precision with age when the table is full', () => {
     const moments = new MomentTable();
     const last = 100_000;
     for (let at = 0; at < last; at++) moments.note(at, at * 1_000, at * 1_000, at);
@@ -43,7 +43,7 @@ describe('moments', () => {
       expect(error).toBeGreaterThanOrEqual(1);
       expect(error).toBeLessThanOrEqual(2 + age / 250);
     }
-    // Also where only the clock of the wall goes on.
+    // The bound also holds if only the wall clock advances.
     for (let at = 0; at < 20_000; at++) moments.note(last + at, last * 1_000, (last + at) * 1_000, at);
     expect(moments.size).toBeLessThanOrEqual(8_192);
   });

@@ -36,7 +36,7 @@ describe('put and delete', () => {
     expect(bench.machine.get('a')).toMatchObject({ createRevision: 4, modRevision: 4, version: 1 });
   });
 
-  it('judges modRevision conditions, 0 meaning absent, also through the store', () => {
+  it('evaluates modRevision conditions, with 0 meaning absent, also from the store', () => {
     const bench = new Bench();
     for (const write of [false, true]) {
       const key = `k${write}`;
@@ -60,7 +60,7 @@ describe('put and delete', () => {
     }
   });
 
-  it('refuses keys and values over the limit without an effect', () => {
+  it('rejects oversized keys and values without an effect', () => {
     const bench = new Bench();
     const longest = 'k'.repeat(kvLimits.keyBytesMax);
     expect(bench.run(put(longest, 'v')).code).toBe('OK');
@@ -76,7 +76,7 @@ describe('put and delete', () => {
 });
 
 describe('delete range', () => {
-  it('deletes start .. end by one revision', () => {
+  it('deletes start .. end in one revision', () => {
     const bench = new Bench();
     bench.runAll(['a', 'b', 'c', 'd'].map((key) => put(key, key)));
     expect(bench.run(deleteRange('b', 'd'))).toEqual({ code: 'OK', revision: 5, count: 2 });
@@ -86,7 +86,7 @@ describe('delete range', () => {
     expect(bench.run(deleteRange('z', 'a'))).toEqual({ code: 'OK', revision: 6, count: 0 });
   });
 
-  it('merges layers over the store', () => {
+  it('merges the memtables over the store', () => {
     const bench = new Bench();
     bench.runAll(['a', 'b', 'c'].map((key) => put(key, key)));
     bench.write();
@@ -99,7 +99,7 @@ describe('delete range', () => {
     expect(text(bench.machine.getAt('a', 6))).toBe('again');
   });
 
-  it('asks for the range before it has any effect, and executes earlier commands once', () => {
+  it('requests the range before it has any effect, and executes earlier commands once', () => {
     const bench = new Bench();
     bench.runAll([put('a', '1'), put('b', '2')]);
     bench.write();
@@ -140,13 +140,13 @@ describe('delete range', () => {
     expect(keysOf(bench.range())).toEqual(['d']);
   });
 
-  it('refuses a range that was not asked for', () => {
+  it('rejects a range that was not requested', () => {
     const bench = new Bench();
     const range = { start: 'L/', end: 'L0', limit: 1, reverse: false };
     expect(() => bench.machine.provide(range, [])).toThrow(/no entry/);
   });
 
-  it('refuses more than 10,000 keys without an effect, wherever they lie', () => {
+  it('rejects more than 10,000 keys without an effect, in memory or in the store', () => {
     const bench = new Bench();
     const keys = Array.from(
       { length: kvLimits.commandKeysMax + 5 },
@@ -177,7 +177,7 @@ describe('delete range', () => {
     expect(bench.count()).toBe(0);
   });
 
-  it('looks behind store keys that the layers have deleted, fetch after fetch', () => {
+  it('keeps fetching past stored keys that the memtables have deleted', () => {
     const bench = new Bench();
     const keys = Array.from({ length: 12_000 }, (_, i) => `k${String(i).padStart(6, '0')}`);
     bench.runAll(keys.map((key) => put(key, '')));
@@ -187,7 +187,7 @@ describe('delete range', () => {
     expect(bench.machine.contentHash).toBe('0'.repeat(16));
   });
 
-  it('refuses keys of more than 8 MiB together', () => {
+  it('rejects keys totalling more than 8 MiB', () => {
     const bench = new Bench();
     const keys = Array.from({ length: 2_049 }, (_, i) => String(i).padStart(kvLimits.keyBytesMax, '0'));
     bench.runAll(keys.map((key) => put(key, '')));

@@ -1,5 +1,5 @@
-// Whose sessions and leases are: what a stranger sends by them leaves no trace, is told nothing, and is the
-// same on every replica, wherever its records came from.
+// Ownership of sessions and leases. A non-owner's commands leave no trace and reveal nothing, and all
+// replicas agree, however they got their records.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -27,10 +27,10 @@ const ada = 'kvorum://shop/user/ada';
 const bob = 'kvorum://shop/user/bob';
 const life = kvLimits.sessionLifeMs;
 
-/** Everybody but ada. */
+/** Principals other than ada. */
 const strangers = [undefined, bob, `${ada}a`, 'kvorum://shop/user/ad'] as const;
 
-/** A write by one session, in the name of somebody; `undefined`: he is anonymous. */
+/** A write in one session by a principal; `undefined` is anonymous. */
 const by = (
   principal: string | undefined,
   operation: ClientOperation,
@@ -38,7 +38,7 @@ const by = (
   stamp: { readonly session?: string; readonly acknowledged?: number } = {},
 ): Command => command(operation, sequence, { ...stamp, ...(principal === undefined ? {} : { principal }) });
 
-/** What there is of a bench but its place in the log. */
+/** The state of a bench, without its log position. */
 function traceOf(bench: Bench): unknown {
   bench.write();
   const records = [...bench.store.records].filter(([key]) => key !== 'M/applied' && !key.startsWith('G/'));
@@ -65,11 +65,11 @@ describe('a session', () => {
     return bench;
   };
 
-  it.each(strangers)('of ada’s is not that of %s', (stranger) => {
+  it.each(strangers)('owned by ada cannot be used by %s', (stranger) => {
     const bench = opened();
     const before = traceOf(bench);
     bench.nowMs = 1_000;
-    // A repeat, the next one, one that acknowledges what ada may still ask for, and the end of it all.
+    // A retry, the next sequence, an acknowledgement of results that ada may still need, and a close.
     expect(bench.one(by(stranger, put('a', '1'), 1))).toEqual(denied(2));
     expect(bench.one(by(stranger, put('a', 'x'), 3))).toEqual(denied(2));
     expect(bench.one(by(stranger, put('a', 'x'), 9, { acknowledged: 8 }))).toEqual(denied(2));
@@ -79,7 +79,7 @@ describe('a session', () => {
     expect(bench.one(by(ada, put('a', '3'), 3))).toEqual({ code: 'OK', revision: 3, count: 0 });
   });
 
-  it('is not kept alive by a stranger, and tells him nothing once it is closed', () => {
+  it('is not refreshed by a non-owner, and does not reveal to one that it is closed', () => {
     const bench = opened();
     bench.nowMs = life - 1;
     bench.one(by(bob, put('a', 'x'), 3));
@@ -93,7 +93,7 @@ describe('a session', () => {
     expect(closed.one(by(ada, put('a', 'x'), 4)).code).toBe('SESSION_EXPIRED');
   });
 
-  it('that was opened by nobody who can be told is everybody’s, as before there were names', () => {
+  it('opened anonymously is open to all principals', () => {
     const bench = new Bench();
     bench.one(by(undefined, put('a', '1'), 1));
     expect(bench.one(by(ada, put('a', '2'), 2)).code).toBe('OK');
@@ -101,7 +101,7 @@ describe('a session', () => {
     expect(bench.one(by(undefined, put('a', '3'), 3)).code).toBe('OK');
   });
 
-  it('has its owner after a restart', () => {
+  it('keeps its owner after a restart', () => {
     const bench = opened();
     bench.write();
     bench.restart();
@@ -109,7 +109,7 @@ describe('a session', () => {
     expect(bench.one(by(ada, put('a', '1'), 1)).code).toBe('OK');
   });
 
-  it('of another owner is another state', () => {
+  it('with a different owner gives a different state hash', () => {
     const hashes = [undefined, ada, bob].map((principal) => {
       const bench = new Bench();
       bench.one(by(principal, put('a', '1'), 1));
@@ -120,7 +120,7 @@ describe('a session', () => {
     expect(new Set(hashes.flat()).size).toBe(6);
   });
 
-  it('counts its owner in the bound of the table, and lets go of it', () => {
+  it('counts its owner against the table limit, and frees those bytes when it ends', () => {
     const table = new SessionTable();
     const owner = 'u'.repeat(kvLimits.principalBytesMax);
     const enter = (sessionId: string, nowMs: number, principal?: string): Session | undefined => {
@@ -143,7 +143,7 @@ describe('a session', () => {
     expect(fill(life)).toBe(places);
   });
 
-  it('has a record that names its owner whole, or is damaged', () => {
+  it('is corrupt if the owner in its record is incomplete', () => {
     const table = new SessionTable();
     const id = sessionId('x');
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
@@ -167,7 +167,7 @@ describe('a session', () => {
 });
 
 describe('a lease', () => {
-  /** Ada has lease 1 with the key `a`, and nobody has lease 2. */
+  /** Ada owns lease 1 with the key `a`. Lease 2 has no owner. */
   const granted = (): Bench => {
     const bench = new Bench();
     bench.one(by(ada, grant(1), 1));
@@ -177,9 +177,9 @@ describe('a lease', () => {
   };
   const other = { session: 'other' };
 
-  it.each(strangers)('of ada’s is not that of %s', (stranger) => {
+  it.each(strangers)('owned by ada cannot be used by %s', (stranger) => {
     const bench = granted();
-    // He has a session of his own, which keeps what he was told.
+    // The non-owner has its own session, which caches the results.
     bench.one(by(stranger, put('b', '1'), 1, other));
     const leases = (): unknown => structuredClone(bench.machine.leasesAfter(0, 9));
     const before = leases();
@@ -190,13 +190,13 @@ describe('a lease', () => {
     expect(bench.one(by(stranger, putUnder(1, 'c'), 5, other))).toEqual(denied(2));
     expect(leases()).toEqual(before);
     expect(text(bench.machine.get('a'))).toBe('x');
-    // Asked again, he is told the same, whatever has become of the lease.
+    // A retry gets the same result, whatever has happened to the lease since.
     bench.one(by(ada, revoke(1), 3));
     expect(bench.one(by(stranger, revoke(1), 3, other))).toEqual(denied(2));
     expect(bench.one(by(stranger, revoke(1), 6, other)).code).toBe('LEASE_NOT_FOUND');
   });
 
-  it('is written under by a transaction of its owner only, which is refused as a whole', () => {
+  it('accepts keys only from its owner’s transactions, and others are rejected as a whole', () => {
     const bench = granted();
     const steps = transaction(put('b', '1') as never, putUnder(2, 'c') as never, putUnder(1, 'd') as never);
     const refusal = { code: 'DENIED', revision: 1, count: 2, path: '\x01' };
@@ -208,7 +208,7 @@ describe('a lease', () => {
     expect(bench.one(by(ada, steps, 3))).toMatchObject({ code: 'OK', count: 3 });
   });
 
-  it('keeps a key that somebody else counts up, and loses one that he writes without it', () => {
+  it('keeps a key that a non-owner increments, and loses one that a non-owner overwrites', () => {
     const bench = new Bench();
     bench.one(by(ada, grant(1), 1));
     bench.one(by(ada, { kind: 'put', key: 'n', value: bytes('1'), leaseId: 1 }, 2));
@@ -219,7 +219,7 @@ describe('a lease', () => {
     expect(bench.machine.get('n')?.leaseId).toBe(0);
   });
 
-  it('of nobody is everybody’s', () => {
+  it('without an owner is open to all principals', () => {
     const bench = granted();
     expect(bench.one(by(bob, keep(1, 2), 1, other)).count).toBe(1);
     expect(bench.one(by(bob, putUnder(2, 'b'), 2, other)).code).toBe('OK');
@@ -227,7 +227,7 @@ describe('a lease', () => {
     expect(bench.one(by(bob, revoke(2), 3, other))).toMatchObject({ code: 'OK', count: 1 });
   });
 
-  it('has its owner after a restart, and is another state without him', () => {
+  it('keeps its owner after a restart, and the owner affects the state hash', () => {
     const bench = granted();
     bench.write();
     bench.restart();
@@ -242,7 +242,7 @@ describe('a lease', () => {
     expect(new Set(hashes).size).toBe(3);
   });
 
-  it('has a record that names its owner whole, or is damaged', () => {
+  it('is corrupt if the owner in its record is incomplete', () => {
     const bench = granted();
     bench.write();
     const leases = [...bench.store.records].filter(([key]) => key.startsWith('E/') && key.length === 10);
@@ -262,8 +262,8 @@ describe('a lease', () => {
   });
 });
 
-describe('strangers', () => {
-  it('leave no trace in what others do, whatever they send and whenever groups end', () => {
+describe('non-owners', () => {
+  it('do not affect other principals, whatever they send and whenever flushes happen', () => {
     const operationOf = fc.constantFrom<ClientOperation>(
       ...[put('a', '1'), grant(1), keep(1), revoke(1), putUnder(1, 'b'), closeSession],
       transaction(putUnder(1, 'c') as never),
@@ -302,7 +302,7 @@ describe('strangers', () => {
   });
 });
 
-it('sessions and leases have their owners on a member that gets them by a snapshot', () => {
+it('sessions and leases keep their owners through a snapshot', () => {
   const bench = new Bench();
   bench.entry(by(ada, put('a', '1'), 1), by(ada, grant(1), 2), by(ada, putUnder(1, 'b'), 3));
   bench.write();
@@ -319,7 +319,7 @@ it('sessions and leases have their owners on a member that gets them by a snapsh
 });
 
 describe('a state below the level of principals', () => {
-  it('is what it was before there were any, whatever commands say', () => {
+  it('ignores the principals in commands', () => {
     const entries = (principals: readonly (string | undefined)[]): Command[] => [
       by(principals[0], grant(1), 1),
       by(principals[1], putUnder(1, 'a'), 2),

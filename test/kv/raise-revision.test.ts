@@ -1,5 +1,5 @@
-// `raiseRevision` against a model: revisions skip forward, nothing else changes, and the gap in history survives
-// groups, restarts, removal, snapshots and backups without being taken for corruption.
+// `raiseRevision` against a model: revisions skip forward and nothing else changes. The gap in history
+// survives flushes, restarts, garbage collection, snapshots and backups without being taken for corruption.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

@@ -12,7 +12,7 @@ function numbered(count: number, prefix = 'k'): string[] {
 }
 
 describe('pages', () => {
-  it('walk a range of layers and store in both directions without gap or repeat', () => {
+  it('cover memtables and store in both directions without gaps or duplicates', () => {
     const bench = new Bench();
     const keys = numbered(60);
     bench.runAll(keys.map((key) => put(key, key)));
@@ -38,7 +38,7 @@ describe('pages', () => {
     }
   });
 
-  it('read no tombstones while all that is newer is in memory', () => {
+  it('read no tombstones while all newer revisions are in memory', () => {
     const bench = new Bench();
     const fetched = vi.spyOn(bench.store, 'fetchRange');
     const tombstones = tombstoneRange('', undefined, 1, false);
@@ -60,7 +60,7 @@ describe('pages', () => {
     expect(tombstonesRead()).toBe(1);
   });
 
-  it('keep to byte order and to prefixes with 0xFF and astral characters', () => {
+  it('respect byte order and prefixes with 0xFF and astral characters', () => {
     const bench = new Bench();
     const astral = toByteString(Buffer.from('😀'));
     const wide = toByteString(Buffer.from('\uff5e'));
@@ -82,13 +82,13 @@ describe('pages', () => {
     expect(keysOf(bench.range({ start: 'b', end: 'a' }))).toEqual([]);
   });
 
-  it('go on right after the last key of a slice', () => {
+  it('continue directly after the last key of a slice', () => {
     const bench = new Bench();
     const keys = ['', '\x00', 'a', 'a\x00', 'b'];
     bench.runAll(keys.map((key) => put(key, '')));
     bench.write();
     bench.run(deleteRange('', 'a'));
-    // Three keys of the store are a slice here; of the first one only `a` is left.
+    // A slice is three stored keys here, and only `a` remains of the first slice.
     expect(keysOf(bench.range({ limit: 2 }))).toEqual(['a', 'a\x00']);
     expect(keysOf(bench.range({ limit: 2, revision: 6 }))).toEqual(['a', 'a\x00']);
     bench.run(deleteRange('a\x00', undefined));
@@ -124,7 +124,7 @@ describe('pages', () => {
     }
   });
 
-  it('do not say more when what follows is deleted', () => {
+  it('do not report more when the remaining keys are deleted', () => {
     const bench = new Bench();
     const keys = numbered(3_000);
     bench.runAll(keys.map((key) => put(key, '')));
@@ -136,7 +136,7 @@ describe('pages', () => {
     expect(bench.range({ limit: 1, revision: 3_000 })).toMatchObject({ more: true });
   });
 
-  it('show the state of the call however much is written and removed before they are read', () => {
+  it('show the state as of the call, despite later writes and deletes', () => {
     const bench = new Bench();
     const keys = numbered(2_500);
     bench.runAll(keys.map((key) => put(key, 'old')));
@@ -163,7 +163,7 @@ describe('pages', () => {
     expect(count).toEqual({ revision: 2_500, count: 2_500 });
   });
 
-  it('refuse a revision that is not there yet, after the call has returned', () => {
+  it('reject a future revision asynchronously', () => {
     const bench = new Bench();
     bench.run(put('a', '1'));
     const page = bench.startRange({ revision: 2 });
@@ -189,7 +189,7 @@ describe('pages', () => {
 });
 
 describe('counts', () => {
-  it('go over many slices of live and deleted keys', () => {
+  it('span many slices of live and deleted keys', () => {
     const bench = new Bench();
     const keys = numbered(5_200);
     bench.runAll(keys.map((key) => put(key, '')));
@@ -204,7 +204,7 @@ describe('counts', () => {
     expect(bench.count(5_200, 'k00100', 'k00200')).toBe(100);
   });
 
-  it('let layers go between their slices', () => {
+  it('release memtables between slices', () => {
     const bench = new Bench();
     bench.runAll(numbered(3_500).map((key) => put(key, '')));
     bench.write();
@@ -239,7 +239,7 @@ describe('reads at a revision', () => {
     expect(text(bench.range({ revision: versions + 2 }).records[0])).toBe(String(versions - 1));
   });
 
-  it('read the store twice for a current key, once for one written lately, never for one in use', () => {
+  it('read the store twice for a cold key, once for a recently written one, and never for a cached one', () => {
     const bench = new Bench();
     const readsOf = (): number => {
       bench.store.getSyncCount = 0;
@@ -253,7 +253,7 @@ describe('reads at a revision', () => {
     expect([readsOf(), readsOf()]).toEqual([2, 0]);
   });
 
-  it('find damage instead of an answer', () => {
+  it('report corruption instead of returning a result', () => {
     const bench = new Bench();
     bench.runAll([put('a', '1'), put('b', '2')]);
     bench.write();
@@ -266,7 +266,7 @@ describe('reads at a revision', () => {
     const other = bench.store.records.get(versionKeys[1] ?? '') ?? new Uint8Array(0);
     bench.store.records.set(versionKeys[0] ?? '', other);
     expect(() => bench.machine.get('a')).toThrow(/a different key/);
-    // The failed reads hold nothing back.
+    // The failed reads pin no memtables.
     bench.entry(command(put('c', ''), 1), expireTables);
     bench.write();
     expect(bench.machine.durableAppliedIndex).toBe(bench.machine.appliedIndex);

@@ -1,10 +1,10 @@
-// What compaction removes from the store of a state machine, and what it must leave.
+// What garbage collection removes from the store after a compaction, and what it must keep.
 
 import { expect, it } from 'vitest';
 import { tombstoneKey } from '../../src/kv/records/schema.js';
 import { Bench, del, put } from './helpers.js';
 
-/** Removes all that is due, in one slice. */
+/** Collects everything that is due, in one slice. */
 function remove({ machine: { removal }, store }: Bench): void {
   removal.gather((error) => expect(error).toBeUndefined());
   store.drain();
@@ -12,7 +12,7 @@ function remove({ machine: { removal }, store }: Bench): void {
   store.drain();
 }
 
-it('a deletion that is removed leaves the later one of the same key', () => {
+it('collecting a tombstone keeps a later tombstone of the same key', () => {
   const bench = new Bench();
   bench.runAll([put('a', '1'), del('a')]);
   bench.write();
@@ -29,7 +29,7 @@ it('a deletion that is removed leaves the later one of the same key', () => {
 
 it('a slice never lowers the revision through which history may be missing', () => {
   const bench = new Bench();
-  // The first group alone fills a slice.
+  // The first flush alone fills a slice.
   for (let round = 0; round < 83; round++) bench.runAll(Array.from({ length: 100 }, () => put('a', '1')));
   bench.write();
   bench.runAll([put('a', '2'), put('a', '3')]);

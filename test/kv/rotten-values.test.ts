@@ -1,4 +1,4 @@
-// Bits that the store gives back differently than they were written: found by every read of the record.
+// Bit rot in the store is detected by every read of the affected record.
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -7,7 +7,7 @@ import type { FakeStore } from './fake-store.js';
 import { Bench, del, openMachine, put, text } from './helpers.js';
 import { readerOf } from './snapshot-source.js';
 
-/** Flips a bit of the last byte of a version in the store: of its value. */
+/** Flips a bit in the last byte of a stored version, which is part of its value. */
 function rot(bench: Bench, revision: number): void {
   const storeKey = versionKey(revision, 0);
   const record = new Uint8Array(bench.store.records.get(storeKey) ?? []);
@@ -27,8 +27,8 @@ function written(): Bench {
 const isDamage = (error: unknown): boolean =>
   KvorumError.is(error, 'CORRUPT') && error.message.includes('"b"') && error.details['record'] !== undefined;
 
-describe('a value that rotted in the store', () => {
-  it('is found by a read of its key, which it names', () => {
+describe('a corrupt value in the store', () => {
+  it('is detected by a read of its key, and the error names the key', () => {
     const bench = written();
     rot(bench, 2);
     for (const revision of [0, 1, 2, 6]) {
@@ -39,7 +39,7 @@ describe('a value that rotted in the store', () => {
     expect(text(bench.machine.get('a'))).toBe('four');
   });
 
-  it('is found by a range over it, and not by one that needs no values', () => {
+  it('is detected by a range over it, unless the range needs no values', () => {
     const bench = written();
     rot(bench, 2);
     for (const reverse of [false, true]) {
@@ -49,7 +49,7 @@ describe('a value that rotted in the store', () => {
     expect(bench.range({ start: 'c' }).records).toHaveLength(1);
   });
 
-  it('does not disturb what is in memory, nor reads of tombstones and of older versions', () => {
+  it('does not affect reads from memory, of tombstones or of older versions', () => {
     const bench = written();
     expect(bench.machine.getAt('d', 6)).toBeUndefined();
     expect(bench.range({ revision: 5 }).records.map(({ key }) => key)).toEqual(['a', 'b', 'c', 'd']);
@@ -60,8 +60,8 @@ describe('a value that rotted in the store', () => {
   });
 });
 
-describe('a snapshot of a store in which something rotted', () => {
-  it('ends before a receiver has to refuse it, also for versions that nobody reads any more', () => {
+describe('a snapshot of a corrupt store', () => {
+  it('fails on the sender, even for old versions that are never read', () => {
     for (const revision of [undefined, 1, 2, 5]) {
       const bench = written();
       if (revision !== undefined) rot(bench, revision);
@@ -78,7 +78,7 @@ describe('a snapshot of a store in which something rotted', () => {
 });
 
 describe('a flipped bit in any record of the store', () => {
-  /** All that can be asked of the state: every key at every revision, and whether the sessions still know. */
+  /** All observable state: every key at every revision, and the sessions' cached results. */
   function everything(store: FakeStore): unknown {
     const machine = openMachine(store);
     const reads = ['a', 'b', 'c', 'd'].flatMap((key) =>
@@ -90,13 +90,13 @@ describe('a flipped bit in any record of the store', () => {
     return { reads, appliedIndex, revision, stateHash, contentHash, sessionCount, clusterTimeMs, deadline };
   }
 
-  it('is damage, or changes no answer', () => {
+  it('is reported as corruption or changes no result', () => {
     const { store } = written();
     const expected = everything(store);
     let found = 0;
     let bits = 0;
     for (const [key, value] of [...store.records]) {
-      // Only removals read these, and find damage as everybody does who reads a record.
+      // Only garbage collection reads these records, and it verifies them like any other reader.
       if (key.startsWith('G/')) continue;
       for (let bit = 0; bit < 8 * value.length; bit++) {
         const changed = new Uint8Array(value);

@@ -1,5 +1,5 @@
-// The registries: what each operation touches, which of them make the store larger, and that none of the
-// kinds of commands, tables and records is without a rule.
+// The registries: what each operation touches, which operations grow the store, and that every kind of
+// command, table and record is registered.
 
 import { describe, expect, it } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
@@ -59,7 +59,7 @@ describe('operations', () => {
     }
   });
 
-  it('grow the store, keep their outcome and end their session as declared', () => {
+  it('grow the store, cache their result and close their session as declared', () => {
     const deletes = { kind: 'transaction', compare: [], success: [del('a')], failure: [] } as ClientOperation;
     const puts = { ...deletes, failure: [deletes, put('a', '1')] } as ClientOperation;
     const compact = { kind: 'compact', revision: 1 } as const;
@@ -79,7 +79,7 @@ describe('operations', () => {
     ]);
   });
 
-  it('have a level each, as the commands of leaders have, none above what this software knows', () => {
+  it('and leader commands each have a supported format level', () => {
     const laterParts = ['putWithLease', 'guard', 'principal', 'sessionSlot', 'deadlinePages', 'distinctKeys'];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());
@@ -90,7 +90,7 @@ describe('operations', () => {
 });
 
 describe('records', () => {
-  it('have one kind each, by their keys', () => {
+  it('map to exactly one kind by their key', () => {
     const keys = {
       live: liveKey(''),
       tombstone: tombstoneKey('x'),
@@ -112,7 +112,7 @@ describe('records', () => {
     expect(recordKindOf('M/applied2')).toBeUndefined();
   });
 
-  it('of a store are all of a kind, decode, and encode to the same bytes', () => {
+  it('in a store all have a kind, decode, and encode to the same bytes', () => {
     const bench = new Bench();
     bench.one(command(put('z', '1'), 1, { session: 'other', principal: 'ada' }));
     bench.runAll([put('a', '1'), put('b', '2'), del('a'), deleteRange('b', undefined), put('c', '3')]);

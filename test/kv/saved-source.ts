@@ -1,4 +1,4 @@
-// Stores to save, and what is saved of them.
+// Test stores to back up, and a helper that reads their backup contents.
 
 import { defined } from '../../src/base/assert.js';
 import { SavedReader } from '../../src/kv/saved/reader.js';
@@ -33,7 +33,7 @@ export function save(store: FakeStore, currentOnly = false): Saved {
   return { state: defined(state, 'the state'), parts };
 }
 
-/** Some keys of two leases, others, and some that had a lease once. */
+/** A store with keys on two leases, keys without a lease, and keys that once had one. */
 export function leasedBench(): Bench {
   const bench = new Bench();
   bench.nowMs = 5_000;

@@ -1,5 +1,5 @@
-// What is saved of a store, and the store that is made of it for a new cluster: the same keys with the same
-// history, at least 2^32 revisions later, without what lived only as long as somebody was there.
+// Backup and restore of a store. The restored store has the same keys and history, at least 2^32 revisions
+// later, without sessions, leases or leased keys.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -17,7 +17,7 @@ import { entriesOf, runLeg, storeOf, writeTo } from './snapshot-source.js';
 const nowMs = 1_900_000_000_000;
 const raisedBy = 2 ** 32 + (nowMs / 1_000) * 2 ** 20;
 
-/** `batchBytes`: where batches end. */
+/** `batchBytes` is the size of the restore's batches. */
 function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStore; restored: RestoredState } {
   const store = new FakeStore();
   const writer = new SavedWriter(store, state, nowMs, thisSoftware);
@@ -37,7 +37,7 @@ function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStor
   return { store, restored };
 }
 
-/** All keys at a revision, with the numbers that they would have had before the restore. */
+/** All keys at a revision, with their revision numbers from before the restore. */
 function stateAt(machine: StateMachine, store: FakeStore, revision: number, raised = 0): KeyRecord[] {
   let records: readonly KeyRecord[] | undefined;
   machine.range({ ...wholeRange, revision: revision + raised }, (error, page) => {
@@ -60,7 +60,7 @@ const versionsIn = ({ parts }: Saved): SavedVersion[] =>
   parts.flatMap((part) => (part.kind === 'versions' ? part.versions : []));
 
 describe('a restored store', () => {
-  test('is loaded, and shows every revision as it was, however it is written', () => {
+  test('loads and shows every original revision, for any batch size', () => {
     const property = fc.property(
       entriesOf,
       fc.array(fc.boolean(), { minLength: 25, maxLength: 25 }),
@@ -94,7 +94,7 @@ describe('a restored store', () => {
     fc.assert(property, { numRuns: 150 });
   });
 
-  test('has no sessions and no leases; their keys are deleted, as of now, lease by lease', () => {
+  test('has no sessions or leases, and deletes leased keys at restore time, lease by lease', () => {
     const bench = leasedBench();
     const { revision } = bench.machine;
     const saved = save(bench.store);
@@ -106,7 +106,7 @@ describe('a restored store', () => {
       const now = stateAt(machine, store, revision + 2, raisedBy);
       expect(now).toEqual(withoutLease(stateAt(bench.machine, bench.store, revision)));
       expect(now.map(({ key }) => key)).toEqual(['a', 'c', 'd']);
-      // Before that they are there, so that history tells the truth.
+      // The keys still exist at earlier revisions, so history stays accurate.
       expect(stateAt(machine, store, revision, raisedBy)).toEqual(
         stateAt(bench.machine, bench.store, revision),
       );
@@ -124,7 +124,7 @@ describe('a restored store', () => {
     }
   });
 
-  test('is above all that was written after an earlier restore, of whichever backup', () => {
+  test('has higher revisions than any written after an earlier restore of any backup', () => {
     const { state } = save(leasedBench().store);
     const firstOf = (revision: number, atMs: number): number =>
       new SavedWriter(new FakeStore(), { ...state, revision }, atMs, thisSoftware).end().revision;
@@ -133,12 +133,12 @@ describe('a restored store', () => {
       const written = firstOf(wrong, nowMs) + 10 * 500_000;
       for (const right of backups) expect(firstOf(right, nowMs + 10_000)).toBeGreaterThan(written);
     }
-    // Whatever the clock says.
+    // This holds regardless of the clock.
     expect(firstOf(7, 0)).toBe(7 + 2 ** 32);
     expect(firstOf(7, 8e15)).toBeLessThan(0.6 * Number.MAX_SAFE_INTEGER);
   });
 
-  test('lets nobody read what was before the first revision that it knows', () => {
+  test('rejects reads before its first revision', () => {
     const bench = new Bench();
     bench.runAll([put('a', '1')]);
     bench.write();
@@ -149,7 +149,7 @@ describe('a restored store', () => {
     expect(text(machine.getAt('a', raisedBy + 1))).toBe('1');
   });
 
-  test('goes on: writes, compaction, removal, and snapshots of it for others', () => {
+  test('supports writes, compaction, garbage collection and snapshots', () => {
     const { store } = restore(save(leasedBench().store));
     const bench = new Bench();
     bench.store = store;
@@ -174,12 +174,12 @@ describe('a restored store', () => {
     expect(machine.contentHash).toBe(bench.machine.contentHash);
     expect(stateAt(machine, other, revision)).toEqual(stateAt(bench.machine, store, revision));
     expect(machine.get('x')?.version).toBe(1);
-    // Restored once more, from what was restored.
+    // Back up and restore the restored store.
     expect(openMachine(restore(save(other)).store).revision).toBe(revision + 2 ** 32);
   });
 });
 
-describe('what is no whole state is refused', () => {
+describe('an incomplete or invalid backup is rejected', () => {
   const saved = save(leasedBench().store);
   const versions = versionsIn(saved);
   const without = (left: (version: SavedVersion) => boolean): Saved => ({
@@ -196,7 +196,7 @@ describe('what is no whole state is refused', () => {
     },
   );
 
-  test('with another value, or of a newer software', () => {
+  test('with a changed value, or from newer software', () => {
     const other = versions.map((version) =>
       version.key === 'c' ? { ...version, value: bytes('2') } : version,
     );

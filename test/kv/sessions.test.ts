@@ -1,5 +1,4 @@
-// Exactly once: what a session answers to repeated, late, early and forged sequences, and when it is
-// forgotten.
+// Exactly-once writes: how a session handles repeated, late, early and forged sequences, and when it expires.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -23,7 +22,7 @@ import {
 const life = kvLimits.sessionLifeMs;
 
 describe('sequences', () => {
-  it('answers a repeated command with its first outcome and does not execute it again', () => {
+  it('returns the first result for a retry and does not execute it again', () => {
     const bench = new Bench();
     const first = bench.one(command(put('a', '1'), 1));
     bench.one(command(put('a', '2'), 2));
@@ -32,7 +31,7 @@ describe('sequences', () => {
     expect(bench.machine.revision).toBe(2);
   });
 
-  it('keeps conflicts as outcomes too', () => {
+  it('caches conflicts as results too', () => {
     const bench = new Bench();
     const refused = bench.one(command(put('a', '1', ifRevision(9)), 1));
     expect(refused).toEqual({ code: 'CONFLICT', revision: 0, count: 0 });
@@ -51,7 +50,7 @@ describe('sequences', () => {
     expect(results.map((result) => result.revision)).toEqual([1, 2, 3, 2]);
   });
 
-  it('answers STALE at or below acknowledgedThrough, which never goes back', () => {
+  it('returns STALE at or below acknowledgedThrough, which never decreases', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     bench.one(command(put('a', '2'), 2));
@@ -64,7 +63,7 @@ describe('sequences', () => {
     expect(bench.one(command(put('a', '3'), 3)).revision).toBe(3);
   });
 
-  it('does not believe an acknowledgement of the command itself or of later ones', () => {
+  it('ignores an acknowledgement of the command itself or of later ones', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1, { acknowledged: 999 }));
     expect(bench.one(command(put('a', '1'), 1, { acknowledged: 999 }))).toMatchObject({
@@ -76,7 +75,7 @@ describe('sequences', () => {
     expect(bench.one(command(put('a', '3'), 3))).toMatchObject({ code: 'OK', revision: 3 });
   });
 
-  it('refuses sequences beyond the window without keeping that', () => {
+  it('rejects sequences beyond the window without caching the rejection', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     const beyond = command(put('a', 'x'), kvLimits.sessionWindow + 1);
@@ -89,7 +88,7 @@ describe('sequences', () => {
     expect(bench.one(command(put('a', 'late'), 3)).code).toBe('STALE');
   });
 
-  it('never executes nor keeps a stamp whose numbers could not be stored', () => {
+  it('never executes or stores a session header with unencodable numbers', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     const bad = [1.5, NaN, Infinity, 2 ** 53];
@@ -128,7 +127,7 @@ describe('sequences', () => {
 });
 
 describe('opening', () => {
-  it('takes sequence 1 only', () => {
+  it('requires sequence 1', () => {
     const bench = new Bench();
     expect(bench.one(command(put('a', '1'), 2))).toEqual({ code: 'SESSION_EXPIRED', revision: 0, count: 0 });
     expect(bench.machine.sizeOf('sessions')).toBe(0);
@@ -136,7 +135,7 @@ describe('opening', () => {
     expect(bench.machine.sizeOf('sessions')).toBe(1);
   });
 
-  it('refuses an id as old as a session’s life, and one from too far ahead', () => {
+  it('rejects an id as old as the session TTL, or too far in the future', () => {
     const bench = new Bench();
     bench.nowMs = 100_000;
     const open = (name: string, created: number): string =>
@@ -156,7 +155,7 @@ describe('opening', () => {
         const first: Command = command(put('a', '1'), 1, { created: createdMs });
         bench.one(first);
         for (const [stepMs, kind] of moves) {
-          // Steps of a whole life meet the edges.
+          // Steps of exactly the TTL test the boundary.
           bench.nowMs += stepMs > 39_000 ? life : stepMs;
           if (kind === 0) bench.one(command(closeSession, 2, { created: createdMs }));
           else if (kind === 1) bench.entry(expireTables, first);
@@ -168,7 +167,7 @@ describe('opening', () => {
     );
   });
 
-  it('is refused beyond 10,000 sessions, which stays so after a restart', () => {
+  it('is rejected beyond 10,000 sessions, also after a restart', () => {
     const bench = new Bench();
     const open = (i: number): Command => command(put('a', ''), 1, { session: `s${i}` });
     bench.entry(...Array.from({ length: kvLimits.sessionsMax }, (_, i) => open(i)));
@@ -183,7 +182,7 @@ describe('opening', () => {
     expect(bench.one(open(10_000)).code).toBe('OK');
   });
 
-  it('is refused, like new outcomes, when the table is full; an acknowledgement makes room', () => {
+  it('is rejected, like new results, when the table is full, until an acknowledgement frees space', () => {
     const table = new SessionTable();
     const stamp = (name: number, sequence: number, acknowledged = 0) => ({
       sessionId: sessionId(`t${name}`),
@@ -229,7 +228,7 @@ describe('opening', () => {
 });
 
 describe('ending', () => {
-  it('comes by the entry’s cluster time, a life after the last command', () => {
+  it('happens at the entry’s cluster time, one TTL after the last command', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     bench.nowMs = 50_000;
@@ -247,14 +246,14 @@ describe('ending', () => {
     expect(bench.machine.revision).toBe(1);
   });
 
-  it('does not happen without the command, however late', () => {
+  it('does not happen without the expiry command, however late', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     bench.nowMs = 10 * life;
     expect(bench.one(command(put('a', '2'), 2)).code).toBe('OK');
   });
 
-  it('waits for a session whose id was drawn ahead of cluster time', () => {
+  it('is delayed for a session created ahead of cluster time', () => {
     const bench = new Bench();
     const late = command(put('a', '1'), 1, { created: 40_000 });
     bench.one(late);
@@ -265,7 +264,7 @@ describe('ending', () => {
     expect(bench.machine.revision).toBe(1);
   });
 
-  it('by closing refuses everything that is still on its way', () => {
+  it('by closing rejects all commands still in flight', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     expect(bench.one(command(closeSession, 3))).toEqual({ code: 'OK', revision: 1, count: 0 });
@@ -283,7 +282,7 @@ describe('ending', () => {
     expect(bench.one(command(put('a', 'x'), 1)).code).toBe('SESSION_EXPIRED');
   });
 
-  it('by closing an old session forgets it at once', () => {
+  it('by closing removes an old session at once', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     bench.nowMs = life;
@@ -294,7 +293,7 @@ describe('ending', () => {
 });
 
 describe('session records', () => {
-  it('survive a restart with all outcomes', () => {
+  it('survive a restart with all cached results', () => {
     const bench = new Bench();
     bench.nowMs = 77;
     bench.entry(
@@ -313,7 +312,7 @@ describe('session records', () => {
     expect(bench.machine.revision).toBe(3);
   });
 
-  it('are refused when damaged', () => {
+  it('are rejected when corrupt', () => {
     const table = new SessionTable();
     const id = sessionId('x');
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };

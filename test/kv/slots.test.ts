@@ -1,4 +1,4 @@
-// Sessions by slot: who gets which, and that a command is never taken for one of another session.
+// Session slots: how they are assigned, and that a command is never attributed to another session.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -31,7 +31,7 @@ import { runLeg } from './snapshot-source.js';
 const life = kvLimits.sessionLifeMs;
 const write = put('k', 'v');
 
-/** What its client says of the session, once it was told the slot. */
+/** The claim that a client sends once it knows its session's slot. */
 function claimIn({ machine }: Bench, session: string): SlotClaim {
   const told = defined(machine.slotOf(sessionId(session)), `the slot of ${session}`);
   return claimOf(sessionId(session), told.slot, told);
@@ -54,7 +54,7 @@ function bySlot(
 }
 
 describe('a slot', () => {
-  it('is given by the command that opens the session, whose place is its epoch', () => {
+  it('is assigned by the command that opens the session, whose log position is its epoch', () => {
     const bench = new Bench();
     bench.entry();
     bench.entry(...['a', 'a', 'b'].map((session) => command(write, 1, { session })));
@@ -77,7 +77,7 @@ describe('a slot', () => {
     expect(bench.machine.revision).toBe(3);
   });
 
-  it('is free again when its session is closed or has expired, and the lowest is given first', () => {
+  it('is freed when its session closes or expires, and the lowest is assigned first', () => {
     const bench = new Bench();
     open(bench, 'expires');
     bench.nowMs = life - 1;
@@ -86,14 +86,14 @@ describe('a slot', () => {
     bench.nowMs = life;
     bench.one(expireTables);
     expect(['a', 'b', 'c'].map((session) => open(bench, session).slot)).toEqual([0, 2, 4]);
-    // The closed session is forgotten only now, and takes nothing along.
+    // The closed session is removed only now, without freeing the slot of another.
     bench.nowMs = 2 * life - 1;
     bench.one(expireTables);
     expect(bench.one(bySlot(claimIn(bench, 'b'), 2)).code).toBe('OK');
     expect(['d', 'e', 'f'].map((session) => open(bench, session).slot)).toEqual([1, 3, 5]);
   });
 
-  it('that is used again takes no late copy of the session before, even of one with the same id', () => {
+  it('that is reused rejects late commands of the previous session, even with the same id', () => {
     const bench = new Bench();
     const before = open(bench, 'one');
     bench.one(bySlot(before, 2));
@@ -106,7 +106,7 @@ describe('a slot', () => {
     expect(bench.one(bySlot(now, 2))).toMatchObject({ code: 'OK', revision: 4 });
   });
 
-  it('with anything wrong is of no session: nothing is opened, changed or told', () => {
+  it('with a wrong claim matches no session, and opens, changes and reveals nothing', () => {
     const bench = new Bench();
     const claim = open(bench, 'one', 'ada');
     open(bench, 'two', 'ada');
@@ -128,7 +128,7 @@ describe('a slot', () => {
     expect(records()).toEqual(before);
   });
 
-  it("is its owner's alone", () => {
+  it('can be used only by its owner', () => {
     const bench = new Bench();
     const claim = open(bench, 'one', 'ada');
     for (const principal of ['eve', undefined]) {
@@ -137,7 +137,7 @@ describe('a slot', () => {
     expect(bench.one(bySlot(claim, 2, write, 'ada')).code).toBe('OK');
   });
 
-  it('and the next ones are the same after a restart and after a snapshot', () => {
+  it('and later assignments are the same after a restart and after a snapshot', () => {
     const [running, restarted, source] = [new Bench(), new Bench(), new Bench()];
     for (const bench of [running, restarted, source]) {
       const claims = ['e', 'd', 'c', 'b', 'a'].map((session) => open(bench, session));
@@ -162,7 +162,7 @@ describe('a slot', () => {
     expect(new Set(hashes).size).toBe(1);
   });
 
-  it('is the lowest that is free among all there are, in whichever order they were freed', () => {
+  it('is always the lowest free one, in whatever order slots were freed', () => {
     const slots = new Slots<string>();
     const takeAll = (count: number): number[] =>
       Array.from({ length: count }, () => {
@@ -182,7 +182,7 @@ describe('a slot', () => {
   });
 });
 
-describe('the level of slots', () => {
+describe('the format level of slots', () => {
   function formedBelow(): Bench {
     const bench = new Bench();
     bench.machine = machineOf(bench.store);
@@ -194,7 +194,7 @@ describe('the level of slots', () => {
     return bench;
   }
 
-  it('changes nothing below it: hash and record are those that the version before has made', () => {
+  it('leaves hashes and records below it the same as in the previous version', () => {
     const bench = formedBelow();
     bench.write();
     expect(bench.machine.stateHash).toBe('e6b0cb292209499f');
@@ -204,7 +204,7 @@ describe('the level of slots', () => {
     );
   });
 
-  it('leaves the sessions from before without one, and they go on by id', () => {
+  it('gives no slot to older sessions, which continue by id', () => {
     const bench = formedBelow();
     bench.one({ kind: 'raiseFormat', level: commandLevels.sessionSlot });
     for (const sequence of [1, 2]) {
@@ -239,7 +239,7 @@ describe('a session with a slot', () => {
     expect(new Set(hashes).size).toBe(4);
   });
 
-  it('has a record that is whole, or damaged', () => {
+  it('is corrupt if its record is truncated or modified', () => {
     const session = sessionOf('one', { slot: kvLimits.sessionsMax - 1 });
     const record = sessionRecord.encode(session);
     const decode = (bytes: Uint8Array): Session => sessionRecord.decode(sessionKey(session.id), bytes);
@@ -254,7 +254,7 @@ describe('a session with a slot', () => {
     expect(() => decode(sessionRecord.encode({ ...session, closed: true }))).toThrow('closed session');
   });
 
-  it('is damaged when another one has the same', () => {
+  it('is corrupt if another session has the same slot', () => {
     const table = new SessionTable();
     const restore = (name: string): void =>
       table.restore(sessionKey(sessionId(name)), sessionRecord.encode(sessionOf(name)));

@@ -1,5 +1,5 @@
-// Stores to take snapshots of: random entries applied by a real state machine, in groups that end where the
-// test says, and the way of a snapshot from a view into a staging store, step by step.
+// Helpers for snapshot tests: source stores built from random entries by a real state machine, with flushes
+// where the test chooses, and a step-by-step transfer from a view into a staging store.
 
 import fc from 'fast-check';
 import { expect } from 'vitest';
@@ -96,8 +96,8 @@ function toEntries(steps: readonly Step[]): EntryToApply[] {
 }
 
 /**
- * What a replica holds durably that applied these entries, with a group after each where `endsGroup` is true.
- * `removals`: how often it removes a part of what compaction has made superfluous, after a group.
+ * The durable store of a replica that applied these entries, flushing after each one for which `endsGroup` is
+ * true. `removals` is the number of garbage collection steps after a flush.
  */
 export function storeOf(
   entries: readonly EntryToApply[],
@@ -137,9 +137,8 @@ export function storeOf(
 }
 
 /**
- * All records of a store as text, ascending: equal when the stores hold the same bytes, but for what
- * compaction has made superfluous. History that is newer than their state, which a crash may leave, is none
- * of it.
+ * All records of a store as text, in order, for comparing stores. Omits compacted history, and history beyond
+ * the applied revision that a crash may leave.
  */
 export function dump(store: FakeStore): string[] {
   const applied = store.records.get(appliedKey);
@@ -153,7 +152,7 @@ export function dump(store: FakeStore): string[] {
   );
 }
 
-/** The writer that goes on with what the store holds, or begins anew. */
+/** A writer that resumes from the store's contents, or starts over. */
 export function prepared(store: FakeStore, removal: RemovalRecord = nothingRemoved): SnapshotWriter {
   let failure: Error | undefined;
   let writer: SnapshotWriter | undefined;
@@ -173,7 +172,9 @@ export function writeTo(store: FakeStore, operations: readonly StoreOperation[])
   store.drain();
 }
 
-/** All chunks of a part, one after the other; `take` returns false to stop. Whether it was not stopped. */
+/**
+ * Passes each chunk of a part to `take`, which returns false to stop. Returns whether all chunks were taken.
+ */
 export function eachChunk(
   source: FakeStore,
   reader: SnapshotReader,
@@ -200,7 +201,7 @@ export interface Leg {
   readonly limits: ChunkLimits;
 }
 
-/** A reader that knows what its source is the state of. */
+/** A reader that has already read its source's applied record. */
 export function readerOf(source: FakeStore, limits: ChunkLimits, kinds = tableKinds): SnapshotReader {
   const reader = new SnapshotReader(source.openView(), limits, kinds);
   reader.readApplied((error) => expect(error).toBeUndefined());
@@ -208,7 +209,7 @@ export function readerOf(source: FakeStore, limits: ChunkLimits, kinds = tableKi
   return reader;
 }
 
-/** One sending into `staging`. Whether it came to its end. */
+/** Runs one transfer into `staging`, and returns whether it completed. */
 export function runLeg(staging: FakeStore, { source, chunksMax, limits }: Leg): boolean {
   const reader = new SnapshotReader(source.openView(), limits, tableKinds);
   let found: ViewState | undefined;
@@ -219,13 +220,13 @@ export function runLeg(staging: FakeStore, { source, chunksMax, limits }: Leg): 
   source.drain();
   const { applied, record, removal } = defined(found, 'the applied record');
   const writer = prepared(staging, removal);
-  // A sender whose store is behind what the receiver has waits for its own store.
+  // A sender whose store is behind the receiver's waits until it has caught up.
   if (writer.place.revision > applied.revision) return false;
   reader.beginHistory(writer.place);
   let chunks = 0;
   const write = (operations: readonly StoreOperation[]): boolean => {
     if (chunks >= chunksMax) {
-      // Of the chunk that the crash cut short, part of the history may be there.
+      // Part of the interrupted chunk's history may have been written.
       staging.leave(operations, chunksMax % 3);
       return false;
     }
@@ -240,7 +241,7 @@ export function runLeg(staging: FakeStore, { source, chunksMax, limits }: Leg): 
   try {
     if (!write(writer.takeEnd([record]).operations)) return false;
   } catch (error) {
-    // The source has not compacted what others, who sent the beginning, had: it waits for its own store too.
+    // This source has compacted less than an earlier sender, so it also waits.
     if (
       KvorumError.is(error, 'PROTOCOL') &&
       error.message.includes('but the history already received is compacted')

@@ -1,6 +1,5 @@
-// Snapshots against the stores that they were taken of: however a snapshot is cut, whoever sends its parts
-// and wherever it is interrupted, the receiver ends with the very same records; and what does not belong to
-// it is refused.
+// Snapshots compared with their source stores. The receiver ends with identical records regardless of chunk
+// sizes, senders and interruptions, and rejects records that do not belong.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -56,7 +55,7 @@ function tablesOf(store: FakeStore): StoreRecord[] {
     .map(([key, value]) => ({ key, value }));
 }
 
-/** A store with keys that live, died, came again, and came and went within one group. */
+/** A store with live, deleted and recreated keys, and keys created and deleted within one flush. */
 function sampleStore(): FakeStore {
   const bench = new Bench();
   bench.runAll([put('a', '1'), put('b', '1'), put('c', '1'), put('d', '1')]);
@@ -94,7 +93,7 @@ describe('a snapshot', () => {
       (entries: EntryToApply[], groups, legs, limits) => {
         let staging = new FakeStore();
         for (const [at, leg] of legs.entries()) {
-          // Replicas end their groups at different entries, and are at different entries.
+          // Replicas flush at different entries and have applied different numbers of them.
           const applied = entries.slice(0, 1 + (leg.entries % entries.length));
           const endsGroup = (index: number): boolean => groups[(index + at) % groups.length] ?? false;
           const source = storeOf(applied, endsGroup, (index) => (index % 2) * leg.removals);
@@ -133,7 +132,7 @@ describe('a snapshot', () => {
     return source;
   };
 
-  it('leaves nothing of a batch that a crash has torn and that its next sender has removed', () => {
+  it('keeps nothing of a torn batch whose records the next sender has collected', () => {
     const bench = new Bench();
     bench.runAll(versions);
     bench.write();
@@ -145,7 +144,7 @@ describe('a snapshot', () => {
     expect(historyOf(staging)).toEqual(historyOf(source));
   });
 
-  it('begins anew when its next sender has removed what would follow', () => {
+  it('restarts when the next sender has collected the records that would follow', () => {
     const bench = new Bench();
     bench.runAll(versions);
     bench.write();
@@ -156,7 +155,7 @@ describe('a snapshot', () => {
     expect(historyOf(staging)).toEqual(historyOf(source));
   });
 
-  it('goes on with what came since on a newer view', () => {
+  it('resumes with the later writes of a newer view', () => {
     fc.assert(
       fc.property(entriesOf, fc.nat(24), limitsOf, (entries, older, limits) => {
         const first = storeOf(entries.slice(0, 1 + (older % entries.length)), () => true);
@@ -211,10 +210,10 @@ describe('a snapshot', () => {
     expect([...staging.records.keys()]).toEqual([appliedKey]);
   });
 
-  it('brings a key that came again without its tombstone', () => {
+  it('leaves no tombstone for a recreated key', () => {
     const source = sampleStore();
     const staging = new FakeStore();
-    // One record a batch: the tombstone is in the store when the key comes again.
+    // With one record per batch, the tombstone is already stored when the key is recreated.
     expect(runLeg(staging, { source, chunksMax: Infinity, limits: { bytesMax: 1, recordsMax: 1 } })).toBe(
       true,
     );
@@ -224,13 +223,13 @@ describe('a snapshot', () => {
   });
 });
 
-describe('the writer refuses', () => {
+describe('the writer rejects', () => {
   const refusedHistory = (change: (records: StoreRecord[]) => StoreRecord[]): KvorumError => {
     const staging = new FakeStore();
     const writer = prepared(staging);
     const records = change(historyOf(sampleStore()));
     const error = errorOf(() => writer.takeHistory(records));
-    // Nothing has changed: the right records are still taken.
+    // Nothing has changed, so the correct records are still accepted.
     expect(writer.place).toEqual({ revision: 0, sub: 0 });
     writeTo(staging, writer.takeHistory(historyOf(sampleStore())));
     expect(errorOf(() => writer.takeEnd([])).code).toBe('PROTOCOL');
@@ -312,11 +311,11 @@ describe('the writer refuses', () => {
       const writer = prepared(new FakeStore());
       return errorOf(() => writer.takeHistory(records));
     };
-    // Within a batch, and a tombstone of what is not there.
+    // Within one batch, and a tombstone for a missing key.
     expect(refused(record(1, 0), record(2, 0)).message).toMatch(/replaces 0\.0, but .* is 1\.0/);
     expect(refused(record(1, 0, true)).message).toMatch(/replaces 0\.0, but .* is 0\.0/);
     expect(refused(record(1, 0), record(2, 1, true), record(3, 2, true, 0)).message).toMatch(/replaces 2\.0/);
-    // What it says of the value before it must be so.
+    // The recorded length of the previous value must match.
     expect(refused(record(1, 0), record(2, 1, false, 7)).code).toBe('CORRUPT');
     expect(refused(record(1, 0), record(2, 1, false, 1, 3)).code).toBe('CORRUPT');
     // In the store.
@@ -348,7 +347,7 @@ describe('the writer refuses', () => {
     expect(errorOf(() => writer.takeHistory(historyOf(source))).message).toMatch(/comes after tables/);
   });
 
-  it('an end that is not what its records add up to, naming both hashes', () => {
+  it('an applied record that does not match the received records, naming both hashes', () => {
     const source = sampleStore();
     const history = historyOf(source);
     const applied = appliedOf(source);
@@ -362,7 +361,7 @@ describe('the writer refuses', () => {
     writer.takeHistory(history);
     const [first, ...others] = tablesOf(source);
     writer.takeTables([defined(first, 'a record of a table')]);
-    // One record of a table is not there yet.
+    // One table record is still missing.
     const missing = errorOf(() => writer.takeEnd([applied]));
     expect(missing.code).toBe('CORRUPT');
     expect(missing.message).toMatch(/revision 13 and table hash [0-9a-f]{16}, but its records have/);
@@ -392,7 +391,7 @@ describe('the writer refuses', () => {
     expect(writer.takeEnd([applied]).applied.appliedIndex).toBe(rest.appliedIndex);
   });
 
-  it('any value of any record changed, at the latest at the end', () => {
+  it('a change to any value of any record, at the end at the latest', () => {
     const source = sampleStore();
     const history = historyOf(source);
     const current = [...source.records].flatMap(([name, record]) => {
@@ -414,8 +413,7 @@ describe('the writer refuses', () => {
           atOnce++;
           continue;
         }
-        // What a value was before it was replaced is not part of the sum: there the chunk's hash is
-        // what finds it.
+        // Superseded values are not in the content hash. The chunk's hash protects those.
         if (!isReplaced(key)) expect(errorOf(() => writer.takeEnd([appliedOf(source)])).code).toBe('CORRUPT');
       }
     }
@@ -430,7 +428,7 @@ describe('a staging store', () => {
     return staging;
   };
 
-  it('is CORRUPT when its last record is not the one it speaks of', () => {
+  it('is CORRUPT when its last record does not match its recorded position', () => {
     const staging = partOf(sampleStore(), 5);
     staging.records.delete(versionKey(5, 0));
     expect(errorOf(() => prepared(staging.crash(false))).message).toMatch(
@@ -460,7 +458,7 @@ describe('a staging store', () => {
 });
 
 describe('the reader', () => {
-  it('holds no more than a chunk and a record, and looks at the disk once for each chunk', () => {
+  it('holds at most a chunk plus one record, and reads the disk once per chunk', () => {
     const bench = new Bench();
     for (let i = 0; i < 60; i++) bench.run(put(`small ${i}`, 'x'.repeat(100)));
     for (let i = 0; i < 40; i++) bench.run(put(`large ${i}`, 'x'.repeat(50_000)));
@@ -497,7 +495,7 @@ describe('the reader', () => {
       return true;
     });
     expect(records).toBe(160);
-    // A full chunk, and the record that came to its end.
+    // A full chunk, plus the record that completed it.
     expect(most).toBeLessThan(20_000 + 50_100);
     // One for each chunk, and one to see that there is no more.
     expect(pages).toBeLessThanOrEqual(chunks + 1);

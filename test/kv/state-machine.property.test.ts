@@ -1,5 +1,5 @@
-// The state machine against its twin: random entries, groups that freeze and resolve at random moments, reads
-// that overlap with all of it, and crashes that fall back to the last durable group and replay the log.
+// The state machine against its reference model, with random entries, flushes that start and complete at
+// random times, overlapping reads, and crashes that replay the log from the last durable flush.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -16,7 +16,7 @@ import { actionOf, commandOf, keys, type Action } from './actions.js';
 import { openMachine } from './helpers.js';
 import { Twin, type TwinRange } from './twin.js';
 
-/** Room for no key, for a few of them, and for all. */
+/** Cache sizes that fit no key, a few keys, and all keys. */
 const cacheBytesOf = fc.constantFrom(0, 1_000, 1_000_000);
 
 class World {
@@ -27,7 +27,7 @@ class World {
   store = new FakeStore();
   machine: StateMachine;
   private readonly cacheBytesMax: number;
-  /** Entry that waits for a range. */
+  /** Whether an entry is waiting for a range. */
   private waiting = false;
   private writing = false;
   private isGathered = false;
@@ -84,7 +84,7 @@ class World {
     this.checkWhole();
   }
 
-  /** Of what was there at the compacted revision, only that is left. */
+  /** Of the history through the compacted revision, only the versions live at it remain. */
   private checkHistory(): void {
     const { compactedRevision, history } = this.twin;
     const kept = [...this.store.records.keys()]
@@ -95,7 +95,7 @@ class World {
     expect(kept.sort(ascending)).toEqual(expected.sort(ascending));
   }
 
-  /** One step: looks for what compaction has made superfluous, or removes what was found. */
+  /** One garbage collection step: gathers a batch or writes it. */
   private remove(): void {
     const { machine, generation } = this;
     const { removal } = machine;
@@ -218,7 +218,7 @@ class World {
     return revision > this.machine.revision ? undefined : revision;
   }
 
-  /** Whether a read was rightly refused: what it reads is forgotten. */
+  /** Whether a read was correctly rejected because its revision is compacted. */
   private isForgotten(revision: number, error: Error | undefined): boolean {
     if (error === undefined) return false;
     expect(KvorumError.is(error, 'COMPACTED')).toBe(true);
@@ -239,7 +239,7 @@ class World {
       this.readsOpen--;
       if (this.isForgotten(at, error)) return;
       const limit = Math.min(query.limit, 5);
-      // A read of now begins anew when what it reads is compacted meanwhile.
+      // A read at the current revision restarts if that revision is compacted meanwhile.
       const shown = asked === 0 ? page.revision : at;
       expect(shown).toBeGreaterThanOrEqual(at);
       const expected = this.twin.range({ ...query, limit }, shown);
@@ -269,7 +269,7 @@ class World {
     });
   }
 
-  /** What the twin's key became at each revision that changed it, as far as that is remembered. */
+  /** The model's changes of a key, as far as they are not compacted. */
   private changesOf(key: string, after: number, through: number): ToldChange[] {
     const { history } = this.twin;
     const told: ToldChange[] = [];
@@ -296,7 +296,7 @@ class World {
       // Compaction may have come at any time while it was read.
       const told = Array.from({ length: this.machine.compactedRevision - compacted + 1 }, (_, more) => {
         const last = all.findIndex((change) => change.revision <= compacted + more);
-        // Up to the one that was there when history was compacted.
+        // History ends with the version that was live at the compacted revision.
         const isGone = last >= 0 && all[last]?.value === undefined;
         const kept = last < 0 ? all : all.slice(0, isGone ? last : last + 1);
         return { changes: kept.slice(0, 4), more: kept.length > 4 };
@@ -409,8 +409,8 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]));
 }
 
-describe('state machine against its twin', () => {
-  it('gives the twin’s results, records and sessions under any grouping, delay and crash', () => {
+describe('state machine against its model', () => {
+  it('matches the model’s results, records and sessions under any flushes, delays and crashes', () => {
     let reads = 0;
     let ranges = 0;
     let refused = 0;
@@ -431,7 +431,7 @@ describe('state machine against its twin', () => {
     expect(refused).toBeGreaterThan(0);
   });
 
-  it('has the same hashes on a replica that writes one group per entry and on one that writes none', () => {
+  it('has the same hashes on a replica that flushes after every entry and on one that never flushes', () => {
     const entriesOf = fc.array(fc.array(commandOf, { maxLength: 6 }), { minLength: 1, maxLength: 25 });
     fc.assert(
       fc.property(entriesOf, fc.array(fc.boolean(), { maxLength: 25 }), (entries, writes) => {
@@ -475,7 +475,7 @@ class Replica {
   }
 }
 
-/** Without what a group notes for this store only. */
+/** Omits the `G/` records, which are local to each store. */
 function storeContents(store: FakeStore): [string, string][] {
   return [...store.records]
     .filter(([key]) => !key.startsWith('G/'))

@@ -1,5 +1,5 @@
-// Replicated tables: everything that is done with them goes over the registry. A second table, which only
-// these tests know, is loaded, frozen, expired, hashed and sent as sessions are.
+// Replicated tables are handled only through the registry. A test-only table is loaded, flushed, expired,
+// hashed and sent in snapshots like the built-in ones.
 
 import { describe, expect, it } from 'vitest';
 import { asBuffer, type ByteString } from '../../src/base/bytes.js';
@@ -36,7 +36,7 @@ const tickRecord: RecordKind<number> = {
   },
 };
 
-/** Counts how often it was told to expire: one record each time, and those before the last three go. */
+/** Writes one record per `expire` call and keeps the last three. */
 class TickTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   readonly ticks = new Map<ByteString, number>();
@@ -108,7 +108,7 @@ interface Ticks {
   table(): TickTable;
 }
 
-/** The kinds with a table more; `table` is the one that was made last. */
+/** The table kinds plus the test table. `table` is the latest instance. */
 function withTicks(): Ticks {
   let made: TickTable | undefined;
   const kind: TableKind<TickTable> = { record: tickRecord, create: () => (made = new TickTable()) };
@@ -134,7 +134,7 @@ function errorOf(work: () => unknown): KvorumError {
   throw new Error('nothing was thrown');
 }
 
-/** Applies `count` entries at 100 ms each, which end what is over. */
+/** Applies `count` expiry entries, 100 ms apart. */
 function tick(machine: StateMachine, count: number, between: () => void = () => undefined): void {
   for (let i = 0; i < count; i++) {
     const index = machine.appliedIndex + 1;
@@ -157,11 +157,11 @@ const tablesHash = (store: FakeStore): string => {
   return hashHex(tablesHigh, tablesLow);
 };
 
-/** A snapshot of which nothing was removed. */
+/** A snapshot without garbage-collected history. */
 const whole = { removal: nothingRemoved, software: thisSoftware };
 
 describe('a table of the registry', () => {
-  it('is frozen into groups, counted in their size, and read back at a start, page by page', () => {
+  it('is flushed, counts towards the flush size, and is loaded page by page at startup', () => {
     const { kinds, table } = withTicks();
     const store = new FakeStore();
     const machine = open(store, kinds);
@@ -179,19 +179,19 @@ describe('a table of the registry', () => {
     expect(next.sizeOf('sessions')).toBe(5);
   });
 
-  it('decides when something is over next, together with the others', () => {
+  it('contributes to the next expiry deadline', () => {
     const { kinds, table } = withTicks();
     const machine = open(new FakeStore(), kinds);
     expect(machine.nextDeadlineMs).toBe(100);
     tick(machine, 1);
     expect(machine.nextDeadlineMs).toBe(200);
     table().next = 5_000;
-    // Now it is the session, opened at 100.
+    // Now the session, opened at 100, expires first.
     expect(machine.nextDeadlineMs).toBe(100 + kvLimits.sessionLifeMs);
     expect(open(new FakeStore(), tableKinds).nextDeadlineMs).toBeUndefined();
   });
 
-  it('goes into the state hash when something of it ends', () => {
+  it('changes the state hash when one of its items expires', () => {
     const plain = open(new FakeStore(), tableKinds);
     const { kinds } = withTicks();
     const ticking = open(new FakeStore(), kinds);
@@ -201,7 +201,7 @@ describe('a table of the registry', () => {
     expect(plain.stateHash).not.toBe(ticking.stateHash);
   });
 
-  it('has the same running hash whatever the groups, after a restart, and as the sum of its records', () => {
+  it('has a running hash equal to the sum of its records, across flushes and restarts', () => {
     const { kinds, kind } = withTicks();
     const [lazyStore, eagerStore] = [new FakeStore(), new FakeStore()];
     const lazy = open(lazyStore, kinds);
@@ -220,7 +220,7 @@ describe('a table of the registry', () => {
     expect(kind.record.keys).toBe('Q/');
   });
 
-  it.each([keyOf(3), 'S/'])('cannot lose a record of %s from a store without its being noticed', (prefix) => {
+  it.each([keyOf(3), 'S/'])('detects a missing record of %s', (prefix) => {
     const { kinds } = withTicks();
     const store = new FakeStore();
     const machine = open(store, kinds);
@@ -235,14 +235,14 @@ describe('a table of the registry', () => {
     expect(error.details['record']).toBe(appliedKey);
   });
 
-  it('is sent with a snapshot after the history, in the order of all keys, and proven at its end', () => {
+  it('is sent in a snapshot after history, in key order, and verified at the end', () => {
     const { kinds } = withTicks();
     const source = new FakeStore();
     const machine = open(source, kinds);
     tick(machine, 5);
     write(source, machine);
     const staging = new FakeStore();
-    // What another snapshot left goes.
+    // Records left by an earlier snapshot are removed.
     staging.records.set(keyOf(77), tickRecord.encode(77));
     let writer: SnapshotWriter | undefined;
     prepareStaging(staging, { ...whole, kinds }, (_error, made) => (writer = made));
@@ -274,7 +274,7 @@ describe('a table of the registry', () => {
     expect(open(staging, kinds).stateHash).toBe(machine.stateHash);
   });
 
-  it('is refused in a snapshot by a node that does not know it, and when it is damaged', () => {
+  it('is rejected in a snapshot if it is unknown or corrupt', () => {
     const record = { key: keyOf(1), value: tickRecord.encode(1) };
     const writerFor = (kinds: TableKinds): SnapshotWriter => {
       const store = new FakeStore();
@@ -291,14 +291,14 @@ describe('a table of the registry', () => {
     expect(error.message).toMatch(/cannot be read: .* is no tick/);
   });
 
-  it('comes in the order of the keys, whatever the order of the registry', () => {
+  it('is ordered by key prefix, regardless of registry order', () => {
     const { kinds } = withTicks();
     expect(orderedKinds(kinds).map(({ record }) => record.keys)).toEqual(['C/', 'E/', 'Q/', 'R/', 'S/']);
   });
 });
 
-describe('who the members are', () => {
-  it('is of the state as of the last entry that said so, also after a restart', () => {
+describe('the membership configuration', () => {
+  it('reflects the last configuration entry, also after a restart', () => {
     const store = new FakeStore();
     const machine = open(store, tableKinds);
     expect(machine.configuration).toBeUndefined();

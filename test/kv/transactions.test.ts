@@ -1,6 +1,5 @@
-// Transactions: what their steps give, what they may touch, and that a large one is done in turns of which
-// nobody sees a part. That they do what their twin does, under any grouping and crash, is in the property
-// test of the state machine.
+// Transactions: step results, limits, and atomic visibility of large ones that span several ticks. The state
+// machine's property test compares them with the model under flushes and crashes.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -37,7 +36,7 @@ const count = (key: string): TransactionStep => ({
 });
 const stamp = (prefix: string): TransactionStep => ({ kind: 'putStamped', prefix, value: bytes('') });
 
-/** Goes through a reading as a node does: what is asked for is read in pages. */
+/** Drives a `Reading` as a node does, serving its queries in pages. */
 function readAll<T>(bench: Bench, reading: Reading<T>): T {
   let next = reading.next();
   while (next.done !== true) next = reading.next(bench.range(next.value));
@@ -50,7 +49,7 @@ function resultsOf(bench: Bench, operation: TransactionOperation, outcome: unkno
 }
 
 describe('a transaction', () => {
-  it('gives its steps what those before them have written, at once and when it is asked again', () => {
+  it('lets steps see earlier steps’ writes, in the first response and on a retry', () => {
     const bench = new Bench();
     bench.runAll([put('a', '1'), put('b', '2'), put('c', '3')]);
     const range = { kind: 'range', start: 'a', end: 'd', limit: 2, reverse: false, keysOnly: false } as const;
@@ -79,7 +78,7 @@ describe('a transaction', () => {
     expect(plain(resultsOf(bench, operation, outcome, 0))).toEqual(plain(results));
   });
 
-  it('judges all its compares, also those of transactions in it, by the state before it', () => {
+  it('evaluates all compares, including nested ones, against the prior state', () => {
     const bench = new Bench();
     bench.run(put('stock', '1'));
     const isOne: Compare = { kind: 'value', of: 'stock', relation: '=', value: Buffer.from('1') };
@@ -89,7 +88,7 @@ describe('a transaction', () => {
     expect(Buffer.from(bench.machine.get('order')?.value ?? []).toString()).toBe('made');
   });
 
-  it('is recognised when it comes again, whatever its compares would say now', () => {
+  it('is recognized as a retry, whatever its compares would give now', () => {
     const bench = new Bench();
     const absent: Compare = { kind: 'createRevision', of: 'lock', relation: '=', number: 0 };
     const take = command(txn([absent], [step(put('lock', 'mine'))]), 1);
@@ -102,14 +101,14 @@ describe('a transaction', () => {
     expect(bench.machine.revision).toBe(1);
   });
 
-  it('that counts does so once, however often it comes', () => {
+  it('applies an increment once, however often it is retried', () => {
     const bench = new Bench();
     const increment = command(txn([], [count('n')]), 1);
     expect(bench.one(increment)).toEqual(bench.one(increment));
     expect(text(bench.machine.get('n'))).toBe('1');
   });
 
-  it('of many writes is done in turns, and nobody sees a part of it', () => {
+  it('with many writes spans several ticks and is never partly visible', () => {
     const bench = new Bench();
     bench.run(put('k0000', 'old'));
     const steps = Array.from({ length: 2_000 }, (_, n) => step(put(`k${String(n).padStart(4, '0')}`, 'new')));
@@ -131,7 +130,7 @@ describe('a transaction', () => {
     expect(bench.machine.revision).toBe(2);
   });
 
-  it('that compares the values of many keys gives up its turn between them', () => {
+  it('that compares many values yields between them', () => {
     const bench = new Bench();
     bench.runAll(Array.from({ length: 1_000 }, (_, n) => put(`k${n}`, 'same')));
     bench.write();
@@ -157,7 +156,7 @@ describe('a transaction', () => {
     expect(bench.machine.get('x')).toBeDefined();
   });
 
-  it('is refused without an effect when it would touch, or read, more than its limits', () => {
+  it('is rejected without an effect when it would touch or read more than its limits', () => {
     const bench = new Bench();
     const { commandKeysMax, transactionReadBytesMax } = kvLimits;
     for (let part = 0; part < 11; part++) {
@@ -192,7 +191,7 @@ describe('unchanged', () => {
   const since = (revision: number) =>
     txn([{ kind: 'unchanged', of: span, since: revision }], [step(put('x', ''))]);
 
-  it('sees writes and deletions in its span alone, wherever they are', () => {
+  it('sees only writes and deletions in its span, in memory or in the store', () => {
     for (const isWritten of [false, true]) {
       const bench = new Bench();
       bench.runAll([put('k1', '1'), put('k2', '1'), put('a', '1')]);
@@ -207,7 +206,7 @@ describe('unchanged', () => {
     }
   });
 
-  it('of a span with too many keys is told by the writes since', () => {
+  it('checks the recent writes if the span has too many keys', () => {
     const bench = new Bench();
     for (let part = 0; part < 11; part++) {
       bench.runAll(Array.from({ length: 1_000 }, (_, n) => put(`k${part * 1_000 + n}`, '')));
@@ -221,7 +220,7 @@ describe('unchanged', () => {
     bench.run(put('k5', ''));
     bench.write();
     expect(bench.run(since(read)).path).toBe('\x00');
-    // More writes since than are looked at: it may have changed.
+    // There are too many writes to check, so the span counts as changed.
     expect(bench.run(since(1)).path).toBe('\x00');
   });
 });
@@ -234,7 +233,7 @@ describe('steps of random transactions', () => {
   });
   const transactions = fc.array(transactionOf(keys, spans, fc.nat(6)), { minLength: 1, maxLength: 8 });
 
-  it('give what those of the twin give, and do not write twice', () => {
+  it('match the model’s results and write no key twice', () => {
     let impossible = 0;
     fc.assert(
       fc.property(transactions, fc.constantFrom(0, 1_000), (operations, bytesMax) => {
@@ -263,7 +262,7 @@ describe('steps of random transactions', () => {
           for (const key of expected.written) lastWrites.set(key, bench.machine.revision);
           ({ records } = expected);
         }
-        // From history it is the same however much has come since.
+        // Results read from history are unaffected by later writes.
         bench.write();
         for (const check of told) check();
       }),
@@ -272,7 +271,7 @@ describe('steps of random transactions', () => {
     expect(impossible).toBeGreaterThan(0);
   });
 
-  it('that only read are judged the same without the log', () => {
+  it('give the same results without the log if they only read', () => {
     fc.assert(
       fc.property(transactions, (operations) => {
         const bench = new Bench();
@@ -292,7 +291,7 @@ describe('steps of random transactions', () => {
   });
 });
 
-describe('values that are changed where they are', () => {
+describe('atomic updates', () => {
   const change = (how: MutateStep['how'], operand: string): MutateStep => {
     return { kind: 'mutate', key: 'a', how, operand: bytes(operand) };
   };
@@ -326,7 +325,7 @@ describe('values that are changed where they are', () => {
     );
   });
 
-  it('make no key that somebody has written by hand', () => {
+  it('never generate a sequential key that a client has already written', () => {
     const bench = new Bench();
     bench.run(put('e/00000000000000030001', 'by hand'));
     const twice = txn([], [stamp('e/'), stamp('e/')]);
@@ -356,7 +355,7 @@ describe('a key written twice', () => {
     expect(keyWrittenTwice(operation)).toBe(key);
   });
 
-  it('is found where two steps on one way clash, and nowhere else', () => {
+  it('is detected exactly when two steps on one path conflict', () => {
     const key = fc.string({ unit: fc.constantFrom('a', 'b', '\xff'), minLength: 1, maxLength: 3 });
     const write = fc.oneof(
       key.map((at) => step(put(at, '1'))),
@@ -372,7 +371,7 @@ describe('a key written twice', () => {
     fc.assert(fc.property(steps, isFound), { numRuns: iterations(3_000) });
   });
 
-  it('is looked for among keys and prefixes without comparing each with each', () => {
+  it('is detected among keys and prefixes without a quadratic search', () => {
     const numbered = (make: (name: string) => TransactionStep): TransactionStep[] =>
       Array.from({ length: 5_000 }, (_, at) => make(`${'x'.repeat(150)}${at}/`));
     const puts = numbered((name) => step(put(`key/${name}`, '1')));

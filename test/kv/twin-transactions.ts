@@ -1,5 +1,5 @@
-// What a transaction should do, written as plainly as possible on a copy of all records, and random ones.
-// Shares no code with the state machine.
+// A simple reference model of transactions on a copy of all records, and a generator of random transactions.
+// It shares no code with the state machine.
 
 import fc from 'fast-check';
 import type {
@@ -24,9 +24,9 @@ export interface TwinTransaction {
   readonly records: Records;
   /** Keys written or deleted, in order. */
   readonly written: readonly string[];
-  /** Of each step that was done and is no put. */
+  /** The result of each executed step other than a put. */
   readonly results: readonly TwinStepResult[];
-  /** The first step that cannot be done: then nothing is. */
+  /** The first invalid step, which rejects the whole transaction. */
   readonly refusal?: {
     readonly code: 'INVALID_ARGUMENT' | 'LEASE_NOT_FOUND' | 'DENIED';
     readonly step: number;
@@ -35,9 +35,9 @@ export interface TwinTransaction {
 
 export interface TwinPast {
   readonly revision: number;
-  /** Of each key that was ever written or deleted, the revision of the last time. */
+  /** The last revision at which each key was written or deleted. */
   readonly lastWrites: ReadonlyMap<string, number>;
-  /** What was before is forgotten. */
+  /** History before this revision is compacted. */
   readonly compactedRevision: number;
   readonly leases: ReadonlyMap<number, { readonly owner?: string | undefined }>;
 }
@@ -134,7 +134,7 @@ function hex(number: number, digits: number): string {
   return number.toString(16).padStart(digits, '0');
 }
 
-/** With numbers that are small enough to be added as such. */
+/** Assumes numbers small enough for plain arithmetic. */
 function mutate({ how, operand }: MutateStep, current: KeyRecord | undefined): Uint8Array | undefined {
   const [old, given] = [current?.value, operand].map((bytes) => Buffer.from(bytes ?? []).toString('latin1'));
   if (how === 'append') return Buffer.from(`${old}${given}`, 'latin1');
@@ -196,7 +196,7 @@ export function transactionOf(
   );
   const limit = fc.constantFrom(1, 2, 3, Number.MAX_SAFE_INTEGER);
   const leaseId = fc.integer({ min: 1, max: 3 });
-  /** An empty one, which no client can write, has no record under a lease. */
+  /** The empty key, which clients cannot write, has no lease record. */
   const leasedKey = key.filter((one) => one !== '');
   const { tree } = fc.letrec<{ tree: TransactionOperation; step: TransactionStep }>((tie) => ({
     step: fc.oneof(
@@ -229,7 +229,7 @@ export function transactionOf(
   return tree.filter((operation) => !writesTwice(operation));
 }
 
-/** Tries every way through it, whatever its compares say. */
+/** Tries every path through the transaction, ignoring its compares. */
 function writesTwice(operation: TransactionOperation): boolean {
   const ways = ({ success, failure }: TransactionOperation): TransactionStep[][] =>
     [success, failure].flatMap((branch) =>

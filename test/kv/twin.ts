@@ -1,5 +1,5 @@
-// What the state machine should do, written as plainly as possible: everything in memory, a full copy of all
-// records per revision, sessions as the text of the rules says. Shares no code with the state machine.
+// A simple reference model of the state machine: all in memory, with a full copy of the records per revision
+// and sessions exactly as specified. It shares no code with the state machine.
 
 import { isBySlot, kvLimits } from '../../src/kv/commands.js';
 import type { Command, CommandResult, IdStamp, KeyRecord } from '../../src/kv/commands.js';
@@ -7,7 +7,7 @@ import type { EntryToApply } from '../../src/kv/state-machine.js';
 import { runTransaction } from './twin-transactions.js';
 
 interface TwinSession {
-  /** Who opened it, and alone may use it; `undefined`: everybody may. */
+  /** The only principal that may use the session; `undefined` allows all. */
   owner: string | undefined;
   created: number;
   lastUse: number;
@@ -19,7 +19,7 @@ interface TwinSession {
 interface TwinLease {
   readonly ttlMs: number;
   readonly deadlineMs: number;
-  /** As of a session. */
+  /** As for a session. */
   readonly owner: string | undefined;
 }
 
@@ -37,11 +37,11 @@ export class Twin {
   /** One per revision: all records by key. */
   readonly history: Map<string, KeyRecord>[] = [new Map()];
   readonly sessions = new Map<string, TwinSession>();
-  /** Operations that ran, by session and sequence: never more than once each. */
+  /** Execution counts by session and sequence. None may exceed 1. */
   readonly executions = new Map<string, number>();
-  /** Of each key that was ever written or deleted, the revision of the last time. */
+  /** The last revision at which each key was written or deleted. */
   readonly lastWrites = new Map<string, number>();
-  /** By id. Which keys are theirs stands in the records. */
+  /** By id. The records show which keys each lease has. */
   readonly leases = new Map<number, TwinLease>();
   /** Nothing before it can be read any more. */
   compactedRevision = 0;
@@ -245,7 +245,7 @@ export class Twin {
   }
 }
 
-/** Whether it is somebody else's. */
+/** Whether the session or lease belongs to another principal. */
 export function isDenied(
   { owner }: { readonly owner?: string | undefined },
   principal: string | undefined,

@@ -1,4 +1,4 @@
-// The file that says which store and log are in use, the note about damage, and what a crash leaves of both.
+// `current.json` and the corruption marker, including their behavior after a crash.
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -21,19 +21,19 @@ const isCorrupt = (error: unknown): boolean => KvorumError.is(error, 'CORRUPT');
 const first: Current = { store: 'db', log: 'wal', catchingUp: false };
 const second: Current = { store: 'db-2', log: 'wal-2', catchingUp: true };
 
-describe('what is in use', () => {
-  it('is not known in a folder that says nothing', () => {
+describe('current.json', () => {
+  it('is undefined in an empty directory', () => {
     expect(readCurrent(new FaultDisk(none))).toBeUndefined();
   });
 
-  it('is what was written last', () => {
+  it('returns what was written last', () => {
     const disk = new FaultDisk(none);
     writeCurrent(disk, second);
     writeCurrent(disk, { ...second, store: 'db-3' });
     expect(readCurrent(disk)).toEqual({ ...second, store: 'db-3' });
   });
 
-  it('is the old or the new after a power cut at any step of the change', () => {
+  it('has the old or the new contents after a power cut at any step', () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 30; seed++) {
       const disk = new FaultDisk(none);
@@ -46,7 +46,7 @@ describe('what is in use', () => {
     expect([...seen].sort()).toEqual(['db', 'db-2']);
   });
 
-  it('is durable once it was read, also when the process before was killed just after the rename', () => {
+  it('is durable once read, even if the previous process was killed just after the rename', () => {
     const disk = new FaultDisk(none);
     const killed = new Error('killed');
     disk.onChange = () => {
@@ -65,14 +65,14 @@ describe('what is in use', () => {
     ['a store without its number', { ...first, store: 'db-0' }, /"store"/],
     ['a log of another name', { ...first, log: 'wal-3' }, /"log"/],
     ['no word about catching up', { store: 'db', log: 'wal' }, /"catchingUp"/],
-  ])('is refused with %s', (_name, fields, words) => {
+  ])('is rejected with %s', (_name, fields, words) => {
     const disk = new FaultDisk(none);
     writeJsonFile(disk, 'current.json', 1, fields);
     expect(() => readCurrent(disk)).toThrow(words);
     expect(() => readCurrent(disk)).toThrow(expect.toSatisfy(isCorrupt) as unknown as Error);
   });
 
-  it('is refused with any bit of it flipped, unless what it says is the same', () => {
+  it('is rejected after any bit flip that changes its contents', () => {
     for (const write of [
       (disk: FaultDisk) => writeCurrent(disk, second),
       (disk: FaultDisk) => writeNote(disk, { what: 'store', name: 'db-2', message: 'a bad block' }),
@@ -104,7 +104,7 @@ describe('what is in use', () => {
     }
   });
 
-  it('is refused in a newer format', () => {
+  it('is rejected in a newer format', () => {
     const disk = new FaultDisk(none);
     writeJsonFile(disk, 'current.json', 2, { ...first });
     expect(() => readCurrent(disk)).toThrow(/newer kvorum/);
@@ -129,10 +129,10 @@ describe('a log that is not in use', () => {
   });
 });
 
-describe('a note about damage', () => {
+describe('the corruption marker', () => {
   const damage = { what: 'log', name: 'wal', message: 'the log is damaged in wal/1' } as const;
 
-  it('is there for the next start, as long as what it is about is in use', () => {
+  it('applies at the next start as long as its store or log is in use', () => {
     const disk = new FaultDisk(none);
     expect(readNote(disk, first)).toBeUndefined();
     writeNote(disk, damage);
@@ -144,7 +144,7 @@ describe('a note about damage', () => {
     expect(readNote(left.afterPowerCut(new Prng(2), none), first)).toBeUndefined();
   });
 
-  it('is about another history as long as that log is in use, and ends nobody for damage', () => {
+  it('records a diverged history while that log is in use, without treating it as corruption', () => {
     const disk = new FaultDisk(none);
     const details = { diverged: 'history' };
     const error = new KvorumError('DIVERGED', 'node n1 holds entry 7 as committed', { details });
@@ -156,7 +156,7 @@ describe('a note about damage', () => {
     expect([readNote(left, second), readNote(left, first)]).toEqual([noted, undefined]);
   });
 
-  it('is made of errors about the disk in use, and of no others', () => {
+  it('is produced only for errors about the store or log in use', () => {
     const log = corruptLog('wal/0000000003.wal', 5_000, 'bad frame');
     expect(damageOf(log, first)).toEqual({ what: 'log', name: 'wal', message: log.message });
     expect(damageOf(log, second)).toBeUndefined();
@@ -166,7 +166,7 @@ describe('a note about damage', () => {
     expect(damageOf(store, second)).toBeUndefined();
     const record = new KvorumError('CORRUPT', 'bad record', { details: { record: 'L/a' } });
     expect(damageOf(record, second)).toEqual({ what: 'store', name: 'db-2', message: 'bad record' });
-    // Not damaged, but not for this version: removing it would be the damage.
+    // A newer format is not corruption, and removing the data would destroy it.
     expect(damageOf(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
     expect(damageOf(new KvorumError('CORRUPT', 'an entry that nobody can read'), first)).toBeUndefined();
     expect(damageOf(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first)).toBeUndefined();

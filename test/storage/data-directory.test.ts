@@ -1,4 +1,4 @@
-// The lock of a data directory goes by its real path, and the name of a new one is durable.
+// A data directory is locked by its real path, and a new one's directory entry is durable.
 
 import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// What needs a file descriptor when there is none waits and goes on, and no disk is taken for broken.
+// Operations wait and retry when file descriptors run out, and the shortage never counts as a disk fault.
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -7,7 +7,7 @@ import type { StorageEvent } from '../../src/storage/events.js';
 
 const missing = (code: string): Error => Object.assign(new Error(`${code}: open`), { code });
 
-/** A system with so many descriptors. */
+/** A fake system with a limited number of descriptors. */
 class System implements DescriptorCalls {
   free: number;
   pauses = 0;
@@ -45,7 +45,7 @@ class System implements DescriptorCalls {
   }
 }
 
-describe('a want of descriptors', () => {
+describe('a shortage of descriptors', () => {
   it.each([
     [missing('EMFILE'), true],
     [missing('ENFILE'), true],
@@ -66,7 +66,7 @@ describe('a want of descriptors', () => {
     expect(isOutOfDescriptors(error)).toBe(is);
   });
 
-  it('gives what cannot wait one that was held back, tells it once, and sheds connections', () => {
+  it('releases a spare for a synchronous call, is reported once, and sheds connections', () => {
     const system = new System(2);
     const descriptors = system.descriptors();
     expect(system.free).toBe(0);
@@ -79,7 +79,7 @@ describe('a want of descriptors', () => {
     expect(system.free).toBe(2);
   });
 
-  it('is waited out by what is synchronous, for a while, and then stops in words', () => {
+  it('makes a synchronous call retry for a while and then fail with a clear message', () => {
     const system = new System(0);
     const descriptors = system.descriptors();
     system.onPause = () => {
@@ -97,7 +97,7 @@ describe('a want of descriptors', () => {
     );
   });
 
-  it('is waited out without end by what can wait', async () => {
+  it('makes an asynchronous call retry indefinitely', async () => {
     const system = new System(0);
     const descriptors = system.descriptors();
     let tries = 0;
@@ -109,7 +109,7 @@ describe('a want of descriptors', () => {
     expect(system.kinds).toEqual(['descriptorsShort', 'descriptorsAgain']);
   });
 
-  it('is not what fails again and again while there are descriptors', async () => {
+  it('is not assumed when a call keeps failing although descriptors are available', async () => {
     const system = new System(20);
     let tries = 0;
     const stuck = (): Promise<never> => {
@@ -120,7 +120,7 @@ describe('a want of descriptors', () => {
     expect(tries).toBeGreaterThan(5);
   });
 
-  it('is no other failure', async () => {
+  it('is not confused with other failures', async () => {
     const system = new System(0);
     const descriptors = system.descriptors();
     const fail = (): never => {
@@ -131,7 +131,7 @@ describe('a want of descriptors', () => {
     expect(system.kinds).toEqual([]);
   });
 
-  it('ends with the disk', async () => {
+  it('stops retrying when the disk is closed', async () => {
     const system = new System(2);
     const descriptors = system.descriptors();
     const waiting = descriptors.promised('open', () => Promise.reject(missing('EMFILE')));

@@ -1,7 +1,6 @@
-// A `Disk` in memory that fails and crashes on demand. It keeps what programs see apart from what is durable,
-// so that after any operation the images that a power cut could leave can be made: of unsynced writes any
-// subset of 512-byte units survives, of unsynced names any subset. Callbacks run when the test drains the
-// queue.
+// An in-memory `Disk` that fails and crashes on demand. It tracks visible and durable state separately, so it
+// can produce any image that a power cut could leave: any subset of unsynced 512-byte sectors and of unsynced
+// directory changes. Callbacks run when the test drains the queue.
 
 import type { Disk, DiskFile, Done } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
@@ -49,7 +48,7 @@ export class Contents {
     this.pending = [];
   }
 
-  /** What a power cut now could leave. A unit holds the state after any prefix of the writes to it. */
+  /** One possible result of a power cut now. Each sector holds the state after some prefix of its writes. */
   afterPowerCut(random: Prng): Contents {
     let bytes: Buffer = Buffer.from(this.durable);
     const survival = random.pick([0, 0.5, 0.9, 1]);
@@ -72,9 +71,9 @@ export class FaultDisk implements Disk {
   readonly files = new Map<string, Contents>();
   /** Called after every operation that changes something: a moment at which the power could fail. */
   onChange: () => void = () => undefined;
-  /** Says, for an operation about to happen, which errno it fails with. */
+  /** Returns the errno with which an operation should fail, if any. */
   failure: (operation: Operation, path: string) => string | undefined = () => undefined;
-  /** Bytes that files may take in all. */
+  /** The capacity of the disk. */
   capacityBytes = Number.POSITIVE_INFINITY;
   readonly log: string[] = [];
   private durableNames = new Map<string, Contents>();
@@ -210,12 +209,12 @@ export class FaultDisk implements Disk {
     if (errno !== undefined) throw diskError(errno, operation, path);
   }
 
-  /** All files, bytes. */
+  /** The total size of all files. */
   get usedBytes(): number {
     return [...this.files.values()].reduce((sum, contents) => sum + contents.current.length, 0);
   }
 
-  /** A file is about to grow. */
+  /** Accounts for a file that is about to grow. */
   take(bytes: number, path: string): void {
     if (bytes > 0 && this.usedBytes + bytes > this.capacityBytes) throw diskError('ENOSPC', 'write to', path);
   }

@@ -1,6 +1,5 @@
-// What LevelDB passes over when it opens a damaged store: each kind of damage is found before it does, for
-// any flipped bit in its log no state comes out that never was, and what a crash can leave is not called
-// damage.
+// Corruption that LevelDB ignores is detected before it opens a store. No bit flip in its log yields a state
+// that never existed, and normal crash leftovers are not reported as corruption.
 
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { renameSync, truncateSync, writeFileSync } from 'node:fs';
@@ -17,7 +16,7 @@ const whole = join(root, 'whole');
 const groups = 60;
 const groupKeys = 20;
 
-/** Groups of 2 to 3 KiB as a node writes them: each one a synced batch that says which one it is. */
+/** Writes flushes of 2 to 3 KiB as a node does: each is a synced batch that records its own number. */
 async function writeGroups(directory: string, from: number, to: number): Promise<void> {
   const store = await openLevelStore(directory);
   for (let group = from; group < to; group++) {
@@ -47,8 +46,8 @@ async function keysIn(directory: string): Promise<{ count: number; group: number
 }
 
 /**
- * The last group that the store names, and whether it holds that one and all before it, and no more but
- * history.
+ * The last flush that the store records, and whether it holds exactly the flushes through that one, apart
+ * from extra history.
  */
 async function stateOf(directory: string): Promise<{ group: number; isWhole: boolean }> {
   const { count, group } = await keysIn(directory);
@@ -93,14 +92,14 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-describe('nothing is found', () => {
-  test('in a store that is whole, or is not there yet', async () => {
+describe('no corruption is reported', () => {
+  test('in an intact or missing store', async () => {
     expect(await findStoreDamage(whole)).toBeUndefined();
     expect(await findStoreDamage(join(root, 'nothing'))).toBeUndefined();
     expect(await stateOf(copyOf(whole, 'as-it-is'))).toEqual({ group: groups - 1, isWhole: true });
   });
 
-  test('in a store whose making was cut short before it held anything', async () => {
+  test('in a store whose creation was interrupted while it was empty', async () => {
     const directory = copyOf(whole, 'begun');
     for (const file of readdirSync(directory)) {
       if (!/^(LOCK|LOG|history)$/.test(file)) rmSync(join(directory, file));
@@ -109,7 +108,7 @@ describe('nothing is found', () => {
     expect(await findStoreDamage(directory)).toBeUndefined();
   });
 
-  test('in a store whose last batch was not written in whole: it is as if it had not begun', async () => {
+  test('in a store whose last batch is torn, and that batch is ignored', async () => {
     const directory = copyOf(whole, 'torn');
     const log = fileIn(directory, /\.log$/);
     truncateSync(log, readFileSync(log).length - 1_000);
@@ -118,8 +117,8 @@ describe('nothing is found', () => {
   });
 });
 
-describe('found, and refused as CORRUPT, is', () => {
-  test('a flipped bit in the log, unless the store is then as it was before its last batch', async () => {
+describe('opening fails with CORRUPT for', () => {
+  test('a flipped bit in the log, unless it only loses the last batch', async () => {
     const log = fileIn(whole, /\.log$/);
     const bytes = readFileSync(log).length;
     let found = 0;
@@ -162,7 +161,7 @@ describe('found, and refused as CORRUPT, is', () => {
     expect(found).toBeGreaterThan(10);
   });
 
-  test('damage in any one of more tables than are checked at once', async () => {
+  test('corruption in any table when there are more than are checked at once', async () => {
     const many = join(root, 'many');
     // Tables of history are never merged.
     for (let group = 0; group < 7; group++) await writeGroups(many, group, group + 1);
@@ -175,7 +174,7 @@ describe('found, and refused as CORRUPT, is', () => {
     }
   });
 
-  test('history that is missing, or damaged in its log or its files', async () => {
+  test('history that is missing, or corrupt in its log or tables', async () => {
     const gone = copyOf(whole, 'no-history');
     rmSync(join(gone, 'history'), { recursive: true });
     expect((await openingError(gone)).message).toMatch(/its directory history is missing/);
@@ -188,7 +187,7 @@ describe('found, and refused as CORRUPT, is', () => {
     expect((await openingError(short)).message).toMatch(/in history, .*\.ldb is missing/);
   });
 
-  test('a log without its beginning', async () => {
+  test('a log whose beginning is missing', async () => {
     const directory = copyOf(whole, 'beheaded');
     const log = fileIn(directory, /\.log$/);
     writeFileSync(log, readFileSync(log).subarray(32_768));

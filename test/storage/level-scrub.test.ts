@@ -78,7 +78,7 @@ test('a table that is missing although the manifest lists it is corruption', asy
   expect(await scrubStore(directory, {})).toMatch(/\.ldb is missing/);
 });
 
-test('tables that a compaction deletes during a scrub are no corruption, and their data is verified', async () => {
+test('tables that a compaction deletes during a scrub are not corruption, and their data is verified', async () => {
   for (const key of ['L/a', 'L/b', 'L/c']) await writeTable('L/0', key, 'L/z');
   const before = filesIn(directory, /\.ldb$/);
   const seen = new Set<string>();

@@ -1,6 +1,6 @@
-// An `OrderedStore` in memory, for tests and the simulator. A batch takes effect all at once when its `done`
-// is due, as if it had been made durable just then; a crash before that leaves nothing of it. Must never call
-// back from inside a call, and never share bytes with the caller's buffers.
+// An in-memory `OrderedStore` for tests. A batch takes effect atomically just before its `done` is called,
+// and a crash before that leaves nothing of it. It never calls back synchronously and never shares bytes with
+// the caller's buffers.
 
 import { assert } from '../../src/base/assert.js';
 import type { ByteString } from '../../src/base/bytes.js';
@@ -104,7 +104,7 @@ export class MemoryStore implements OpenStore {
     return this.keys.map((key) => ({ key, value: this.values.get(key) ?? new Uint8Array(0) }));
   }
 
-  /** Replaces everything. No batch may be under way. */
+  /** Replaces the contents. No batch may be in progress. */
   restore(snapshot: StoreSnapshot): void {
     assert(!this.writing, 'a batch is under way');
     this.keys = snapshot.map(({ key }) => key);

@@ -1,4 +1,4 @@
-// Who may read a data folder, by the modes of what is in it.
+// File permissions of the data directory and its contents.
 
 import { chmodSync, lstatSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,8 +25,8 @@ afterEach(() => {
 const report = (event: StorageEvent): void => void events.push(event);
 const modeOf = (path: string): string => (lstatSync(path).mode & 0o7777).toString(8);
 
-describe('a new data folder', () => {
-  it.each([0, 0o022, 0o077, 0o277, 0o777])('is for its account alone under umask %i', (umask) => {
+describe('a new data directory', () => {
+  it.each([0, 0o022, 0o077, 0o277, 0o777])('is private to its user under umask %i', (umask) => {
     const folder = join(root, 'n1');
     process.umask(umask);
     makePrivateFolder(folder, report);
@@ -36,13 +36,13 @@ describe('a new data folder', () => {
     expect(events).toEqual([]);
   });
 
-  it('has folders above it that are for the account alone', () => {
+  it('gets parent directories that are private too', () => {
     process.umask(0);
     makePrivateFolder(join(root, 'a', 'b'), report);
     expect(modeOf(join(root, 'a'))).toBe('700');
   });
 
-  it('is refused where a file is', () => {
+  it('is rejected if a file has its path', () => {
     writeFileSync(join(root, 'file'), '');
     const make = (): void => makePrivateFolder(join(root, 'file'), report);
     expect(make).toThrow(KvorumError);
@@ -50,7 +50,7 @@ describe('a new data folder', () => {
   });
 });
 
-describe('a data folder that is open to others', () => {
+describe('a data directory that other users can access', () => {
   function openFolder(): string {
     const folder = join(root, 'n1');
     process.umask(0);
@@ -64,7 +64,7 @@ describe('a data folder that is open to others', () => {
     return folder;
   }
 
-  it('is narrowed with all that a node keeps in it, and that is told', () => {
+  it('is restricted along with the node’s files, and this is reported', () => {
     const folder = openFolder();
     makePrivateFolder(folder, report);
     expect(events).toEqual([{ kind: 'folderNarrowed', directory: folder, mode: '2775' }]);
@@ -77,7 +77,7 @@ describe('a data folder that is open to others', () => {
     expect(events).toHaveLength(1);
   });
 
-  it('keeps what a node does not keep in it, and what links point at', () => {
+  it('keeps the modes of unrelated files and symlink targets', () => {
     const folder = openFolder();
     const elsewhere = join(root, 'elsewhere');
     writeFileSync(elsewhere, '', { mode: 0o644 });
@@ -87,7 +87,7 @@ describe('a data folder that is open to others', () => {
     expect([modeOf(join(folder, 'mine.txt')), modeOf(elsewhere)]).toEqual(['644', '644']);
   });
 
-  it.skipIf(process.getuid?.() !== 0)('that another account owns is told of, and used', () => {
+  it.skipIf(process.getuid?.() !== 0)('is reported and still used if another user owns it', () => {
     const folder = openFolder();
     const before = process.geteuid?.() ?? 0;
     chmodSync(root, 0o755);

@@ -1,4 +1,5 @@
-// The real disk: files in a temporary folder, and a log on them. And the identity of a data folder.
+// `NodeDisk` on real files in a temporary directory, a WAL on top of it, and the identity of a data
+// directory.
 
 import { crc32 } from 'node:zlib';
 import { execFileSync } from 'node:child_process';
@@ -31,7 +32,7 @@ import { World } from './wal-world.js';
 
 type Written = (error: Error | null, bytes: number) => void;
 
-/** How many bytes one write of the system takes, and how many writes there were. */
+/** The most bytes that one system write accepts, and the number of writes made. */
 const system = { bytesMax: 4, writes: 0 };
 
 function shortWrite(descriptor: number, bytes: Uint8Array, offset: number, done: Written): void {
@@ -54,7 +55,7 @@ const shortCalls = {
 let root: string;
 let disk: NodeDisk;
 
-/** What this process has open in the folder. */
+/** The files that this process has open in the directory. */
 function openPaths(): string[] {
   const paths = readdirSync('/proc/self/fd').map((name) => linkOf(`/proc/self/fd/${name}`));
   return paths.filter((path) => path.startsWith(root));
@@ -109,8 +110,9 @@ describe('NodeDisk', () => {
     expect(disk.listSync('nowhere')).toEqual([]);
   });
 
-  // Small writes are made on the calling thread, large ones in the pool: both go on, and both give up.
-  it.each([26, 200_000])('goes on after short writes of %i bytes', async (length) => {
+  // Small writes run on the calling thread and large ones in the pool. Both continue after a short write, and
+  // fail if nothing is written.
+  it.each([26, 200_000])('continues after short writes of %i bytes', async (length) => {
     const file = new NodeDisk(root, shortCalls).openSync('file', { create: true });
     const whole = Buffer.from(Array.from({ length }, (_, i) => i % 251));
     const cuts = [0, 3, 3, 8, length - 1, length];
@@ -147,7 +149,7 @@ describe('NodeDisk', () => {
     file.closeSync();
   });
 
-  it('ends when nothing is under way, with nothing open, and takes nothing more', async () => {
+  it('closes after pending operations, leaves no file open, and rejects new operations', async () => {
     const file = disk.openSync('file', { create: true });
     const ends: string[] = [];
     const large = Buffer.alloc(1_000_000, 1);
@@ -170,7 +172,7 @@ describe('NodeDisk', () => {
     await disk.closeAll();
   });
 
-  it('makes zeroed files, renames, removes and syncs folders', async () => {
+  it('creates zeroed files, renames, removes and syncs directories', async () => {
     disk.makeDirectorySync('wal');
     const file = await promised<DiskFile>((done) => disk.createZeroed('wal/a', 5_000_000, done));
     expect(statSync(join(root, 'wal/a')).size).toBe(5_000_000);
@@ -185,7 +187,7 @@ describe('NodeDisk', () => {
     expect(await promised<number>((done) => disk.freeBytes(done))).toBeGreaterThan(0);
   });
 
-  it('removes files at once, and frees the space of some of them outside of the loop', async () => {
+  it('removes files at once, and frees the space of some off the event loop', async () => {
     const names = ['urgent', 'a', 'b', 'c'];
     for (const name of names) writeFileSync(join(root, name), name);
     // While all threads are busy, nothing is closed.
@@ -223,7 +225,7 @@ describe('NodeDisk', () => {
     });
   });
 
-  it('carries a log', async () => {
+  it('can hold a WAL', async () => {
     const options = {
       ...new World(1).options(),
       disk,
@@ -260,10 +262,10 @@ function close(wal: Wal): Promise<unknown> {
   return promised((done) => wal.close(done));
 }
 
-describe('openDataFolder', () => {
+describe('opening a data directory', () => {
   const entropy = { bytes: (length: number) => new Uint8Array(length).fill(0xab) };
 
-  it('gives an empty folder an identity and finds it again', () => {
+  it('gives an empty directory an identity and finds it again', () => {
     const made = openDataFolder({ disk, entropy, nodeId: 'n1' });
     expect(made).toEqual({ nodeId: 'n1', instanceId: 'ab'.repeat(16) });
     const other = { bytes: (length: number) => new Uint8Array(length) };
@@ -271,14 +273,14 @@ describe('openDataFolder', () => {
     expect(disk.listSync('.')).toEqual(['identity.json']);
   });
 
-  it('refuses the folder of another node', () => {
+  it('rejects the directory of another node', () => {
     openDataFolder({ disk, entropy, nodeId: 'n1' });
     const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n2' }));
     expect(error.code).toBe('IDENTITY');
     expect(error.message).toContain('belongs to node n1, not n2');
   });
 
-  it('calls a node something else that is part of no cluster, and keeps what it is', () => {
+  it('lets a node outside any cluster change its id, and keeps its instance id', () => {
     const { instanceId } = openDataFolder({ disk, entropy, nodeId: 'n1' });
     const other = { bytes: (length: number) => new Uint8Array(length) };
     const renamed = openDataFolder({ disk, entropy: other, nodeId: 'n2', isFree: true });
@@ -290,10 +292,10 @@ describe('openDataFolder', () => {
     ['', /identity.json/],
     ['[]', /identity.json/],
     [`{"formatVersion":3,"checksum":"${crc32('{"formatVersion":3}').toString(16)}"}`, /newer kvorum/],
-    // A flipped bit makes no newer kvorum.
+    // A flipped bit must not look like a newer format.
     ['{"formatVersion":3,"nodeId":"n1"}', /checksum/],
     ['{"formatVersion":1,"nodeId":"n1","instanceId":"00000000000000000000000000000000"}', /checksum/],
-  ])('refuses the file %s', (text, message) => {
+  ])('rejects the file %s', (text, message) => {
     writeFileSync(join(root, 'identity.json'), text);
     const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n1' }));
     expect(error.code).toBe('CORRUPT');
@@ -303,19 +305,19 @@ describe('openDataFolder', () => {
   it.each([
     [{ nodeId: '', instanceId: '0'.repeat(32) }, /"nodeId"/],
     [{ nodeId: 'n1', instanceId: 'xyz' }, /"instanceId"/],
-  ])('refuses a file that says %j', (fields, message) => {
+  ])('rejects a file that contains %j', (fields, message) => {
     writeJsonFile(disk, 'identity.json', 2, fields);
     const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n1' }));
     expect([error.code, error.message]).toEqual(['CORRUPT', expect.stringMatching(message)]);
   });
 
-  it('does not take the folder of an earlier kvorum for a damaged one', () => {
+  it('does not treat a directory of an older format as corrupt', () => {
     writeJsonFile(disk, 'identity.json', 1, { nodeId: 'n1', instanceId: '0'.repeat(32) });
     const error = errorOf(() => openDataFolder({ disk, entropy, nodeId: 'n1' }));
     expect([error.code, error.message]).toEqual(['FORMAT', expect.stringContaining('nothing is damaged')]);
   });
 
-  it('keeps its identity through a power cut right after it was made, or has none', () => {
+  it('has its full identity or none after a power cut during creation', () => {
     for (let seed = 0; seed < 50; seed++) {
       const world = new World(seed);
       const images: World[] = [];

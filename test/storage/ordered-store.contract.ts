@@ -79,7 +79,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
     });
     afterEach(() => subject.close());
 
-    it('gives back what was written, and undefined for what was not', async () => {
+    it('returns what was written, and undefined for missing keys', async () => {
       await write(store, [put('a', '1'), put('b', ''), put('\xff\x00', '\x00\xff')]);
       expect(store.getSync('c')).toBeUndefined();
       expect([...(store.getSync('\xff\x00') as Uint8Array)]).toEqual([0, 255]);
@@ -97,7 +97,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       expect(found).toEqual(['\x00', 'a', 'a\x00', 'a\xff', 'b', '\x7f', '\x80', '\xc3\xa9']);
     });
 
-    it('includes the start, excludes the end, counts from the right side', async () => {
+    it('includes the start, excludes the end, and applies the limit in scan direction', async () => {
       await write(
         store,
         ['a', 'b', 'c', 'd', 'e'].map((key) => put(key, key)),
@@ -130,7 +130,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       expect(texts(await range(store, all))).toEqual(['b=2', 'c=3']);
     });
 
-    it('reads the store as it was when asked', async () => {
+    it('reads the store as of the call', async () => {
       await write(store, [put('a', 'old')]);
       const reading = range(store, all);
       const readingMany = many(store, ['a', 'b']);
@@ -152,7 +152,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       await write(store, []);
     });
 
-    it('does not see what the caller does to its buffers afterwards', async () => {
+    it('is unaffected by later changes to the caller’s buffers', async () => {
       const value = Buffer.from('good');
       const writing = write(store, [{ type: 'put', key: 'a', value }]);
       value.fill(0);
@@ -160,14 +160,14 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       expect(texts(await range(store, all))).toEqual(['a=good']);
     });
 
-    it('keeps what it answered over a restart', async () => {
+    it('keeps acknowledged batches across a restart', async () => {
       await write(store, [put('a', '1'), put('\x80', '2')]);
       await write(store, [remove('a')]);
       store = await subject.reopen();
       expect(texts(await range(store, all))).toEqual(['\x80=2']);
     });
 
-    it('gives history in pages of bounded bytes, and removes it', async () => {
+    it('returns history in pages of bounded size, and deletes it', async () => {
       const names = Array.from({ length: 60 }, (_, i) => `V/${String(i).padStart(3, '0')}`);
       await write(
         store,

@@ -1,4 +1,4 @@
-// The contract on both stores, and what is special about each.
+// Runs the store contract on both implementations, and tests what is specific to each.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -59,7 +59,7 @@ describeOrderedStore('LevelStore', async () => {
 });
 
 describe('LevelStore', () => {
-  it('lets others go first while it puts a large batch together, unless somebody waits for it', async () => {
+  it('yields while building a large batch, unless the batch is awaited', async () => {
     const store = await openLevelStore(join(folder, `store-${stores++}`));
     const operations = Array.from({ length: 60_000 }, (_, i) => {
       return { type: 'put', key: `L/${i}`, value: Buffer.alloc(8) } as const;
@@ -78,7 +78,7 @@ describe('LevelStore', () => {
 });
 
 describe('MemoryStore in a simulator', () => {
-  it('has nothing of a batch before its time, and all of it after', () => {
+  it('shows nothing of a batch before it completes, and all of it afterwards', () => {
     const due: (() => void)[] = [];
     const store = new MemoryStore((callback) => due.push(callback));
     const before = store.snapshot();
@@ -97,7 +97,7 @@ describe('MemoryStore in a simulator', () => {
 });
 
 describe('LevelStore', () => {
-  it('refuses everything after a batch failed', async () => {
+  it('rejects all writes after a batch failed', async () => {
     const store = await openLevelStore(join(folder, 'poison'));
     await write(store, [{ type: 'put', key: 'a', value: Buffer.from('1') }]);
     await close(store);
@@ -108,7 +108,7 @@ describe('LevelStore', () => {
     await expect(write(store, [])).rejects.toSatisfy(isDiskError);
   });
 
-  it('says how much it takes on disk', async () => {
+  it('reports its size on disk', async () => {
     const store = await openLevelStore(join(folder, 'size'));
     const before = store.bytesOnDisk();
     await write(store, [{ type: 'put', key: 'a', value: Buffer.alloc(100_000, 1) }]);
@@ -117,14 +117,14 @@ describe('LevelStore', () => {
     await close(store);
   });
 
-  it("names the system's reason when it cannot be opened: a full disk is told from others", async () => {
+  it('reports the system’s reason when it cannot be opened, so a full disk is recognizable', async () => {
     const path = join(folder, 'a file');
     writeFileSync(path, '');
     const reason = { code: 'DISK', details: { path, errno: expect.stringMatching(/ENOTDIR/) as unknown } };
     await expect(openLevelStore(path)).rejects.toMatchObject(reason);
   });
 
-  it('reports a damaged store as CORRUPT', async () => {
+  it('reports a corrupt store as CORRUPT', async () => {
     const directory = join(folder, 'damaged');
     const store = await openLevelStore(directory);
     await close(store);
@@ -164,7 +164,7 @@ describe('LevelStores', () => {
     await close(again);
   });
 
-  it('remove a store in whole, and finish a removal that was cut short', async () => {
+  it('remove a store atomically, and finish an interrupted removal', async () => {
     const directory = dataFolder();
     const stores = new LevelStores(directory);
     for (const name of ['db', 'db-2', 'db-3']) await close(await openIn(stores, name));
@@ -178,7 +178,7 @@ describe('LevelStores', () => {
     expect(readdirSync(directory)).toEqual(['db']);
   });
 
-  it('open a store again as soon as it was told to close, and end only when it is closed', async () => {
+  it('reopen a store that is still closing, and shut down only once it is closed', async () => {
     const original = Object.getOwnPropertyDescriptor(LevelStore.prototype, 'close')
       ?.value as LevelStore['close'];
     // LevelDB may be busy for a while.
@@ -203,7 +203,7 @@ describe('LevelStores', () => {
     await close(again);
   });
 
-  it('say that a store is CORRUPT that ended three processes in a row, and try again', async () => {
+  it('report CORRUPT after three consecutive crashes on open, and then try again', async () => {
     const directory = dataFolder();
     const stores = new LevelStores(directory);
     const note = join(directory, 'db.opening');
@@ -211,7 +211,7 @@ describe('LevelStores', () => {
     let isOpen = false;
     void opening.then(() => (isOpen = true));
     while (!existsSync(note) && !isOpen) await new Promise((resolve) => setImmediate(resolve));
-    // All that a process leaves that ends now.
+    // What a process would leave if it crashed now.
     const left = readFileSync(note, 'latin1');
     await close(await opening);
     expect(existsSync(note)).toBe(false);
@@ -237,7 +237,7 @@ describe('LevelStores', () => {
     await close(await openIn(new LevelStores(directory), 'db'));
   });
 
-  it('say that a damaged store is CORRUPT', async () => {
+  it('report a corrupt store as CORRUPT', async () => {
     const directory = dataFolder();
     const stores = new LevelStores(directory);
     await close(await openIn(stores, 'db'));
@@ -246,8 +246,8 @@ describe('LevelStores', () => {
   });
 });
 
-describe('the lock on a data folder', () => {
-  it('refuses a second one in this process', async () => {
+describe('the lock on a data directory', () => {
+  it('rejects a second lock in this process', async () => {
     const directory = mkdtempSync(join(folder, 'lock-'));
     const lock = await lockDataFolder(directory);
     await expect(lockDataFolder(directory)).rejects.toThrow(
@@ -282,7 +282,7 @@ describe('the lock on a data folder', () => {
     await (await lockDataFolder(directory)).release();
   });
 
-  it('refuses a store that a process without the lock has open', async () => {
+  it('rejects a store that a process without the lock has open', async () => {
     const directory = mkdtempSync(join(folder, 'older-'));
     const store = await openLevelStore(join(directory, 'db'));
     await expect(openLevelStore(join(directory, 'db'))).rejects.toSatisfy((error) => {

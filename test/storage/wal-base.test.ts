@@ -1,4 +1,5 @@
-// Logs that begin after an entry: made so by an install or a repair, or cut so while they run.
+// Logs that start after a base entry, whether created that way by a snapshot install or repair, or truncated
+// while running.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -24,8 +25,8 @@ function appended(world: World, wal: Wal, first: number, last: number, bytes = 1
   expect(done).toBe(last - first + 1);
 }
 
-describe('a log made with a base', () => {
-  it('begins after it, with the promises it was made with, and goes on', () => {
+describe('a log created with a base', () => {
+  it('starts after it with its initial hard state, and accepts appends', () => {
     const world = new World(1);
     createWal(world.options(), { hardState, entries: [] }, base);
     const { wal, recovered } = world.open({ appliedIndexFloor: 40 });
@@ -42,21 +43,21 @@ describe('a log made with a base', () => {
     expect(readAll(world, again.wal, 41, 300)).toHaveLength(260);
   });
 
-  it('is damaged when the store is before its base, or beyond its end', () => {
+  it('is corrupt if the store is before its base or beyond its end', () => {
     const world = new World(1);
     createWal(world.options(), { hardState, entries: [] }, base);
     expect(() => world.open({ appliedIndexFloor: 39 })).toThrow(/begins after entry 40.*applied only 39/);
     expect(() => world.open({ appliedIndexFloor: 41 })).toThrow(/ends here with entry 40.*applied 41/);
   });
 
-  it('takes no entry that does not follow its base', () => {
+  it('rejects an entry that does not follow its base', () => {
     const world = new World(1);
     const first = { ...entry(41), term: 5 };
     expect(() => createWal(world.options(), { hardState, entries: [first] }, base)).toThrow(/of term 6/);
     expect(() => createWal(world.options(), { hardState, entries: [entry(40)] }, base)).toThrow(/follows/);
   });
 
-  it('is whole or absent after a power cut at any step of its making', () => {
+  it('is complete or absent after a power cut at any step of its creation', () => {
     const found = { whole: 0, absent: 0 };
     for (let seed = 1; seed <= 20; seed++) {
       const world = new World(seed);
@@ -78,7 +79,7 @@ describe('a log made with a base', () => {
   });
 });
 
-describe('a log that is cut while it runs', () => {
+describe('a log truncated while running', () => {
   /** Entries 1 .. 200, 100 bytes each, in segments of 8 KiB. */
   function filled(): { world: World; wal: Wal } {
     const world = new World(3);
@@ -89,7 +90,7 @@ describe('a log that is cut while it runs', () => {
     return { world, wal };
   }
 
-  it('names the index that frees whole segments and leaves what is to be kept', () => {
+  it('returns the index that frees whole segments and retains the requested bytes', () => {
     const { world, wal } = filled();
     const before = wal.logBytes;
     expect(wal.sealedThrough(before)).toBeUndefined();
@@ -99,12 +100,12 @@ describe('a log that is cut while it runs', () => {
     world.run();
     expect(wal.logBytes).toBeGreaterThanOrEqual(before / 2);
     expect(wal.logBytes).toBeLessThan(before / 2 + 2 * 8_192);
-    // The next segment is one too many now.
+    // Freeing the next segment would retain too little.
     expect(wal.sealedThrough(wal.logBytes - 1)).toBeUndefined();
     expect(wal.sealedThrough(0)).toBeGreaterThan(index);
   });
 
-  it('gives a reader under way all it asked for or nothing, never a part with a gap', () => {
+  it('gives a read in progress all requested entries or none, never a gap', () => {
     for (let steps = 0; steps < 40; steps++) {
       const { world, wal } = filled();
       const answers: (readonly LogEntry[])[] = [];
@@ -122,11 +123,11 @@ describe('a log that is cut while it runs', () => {
     }
   });
 
-  it('removes what a later cut allows while an earlier removal is under way', () => {
+  it('applies a later truncation that arrives while an earlier removal is in progress', () => {
     const { world, wal } = filled();
     wal.truncatePrefix(60);
     while (listSegments(world.disk, 'wal')[0] === 1) expect(world.step()).toBe(true);
-    // The removal of the first segments goes on; nobody cuts again after this.
+    // The first segments are still being removed, and no further truncation follows.
     wal.truncatePrefix(190);
     world.run();
     const { log } = world.open({ appliedIndexFloor: 190 }).recovered;
@@ -134,7 +135,7 @@ describe('a log that is cut while it runs', () => {
     expect(wal.logBytes).toBeLessThan(3 * 8_192);
   });
 
-  it('has the base of the last cut that was durable, whatever survives of the segments before it', () => {
+  it('recovers the last durable base, whichever older segments survive', () => {
     let images = 0;
     for (let seed = 1; seed <= 12; seed++) {
       const { world, wal } = filled();

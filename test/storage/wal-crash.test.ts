@@ -1,5 +1,5 @@
-// Power cuts and killed processes at every operation: whatever image is left, the log opens without complaint
-// and holds every unit whose `done` was called, in order, and nothing that was not appended.
+// Power cuts and killed processes at every operation. From any resulting disk image the log opens cleanly,
+// with every acknowledged write in order and nothing that was not appended.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -12,13 +12,13 @@ const first: WalUnit = {
   entries: [{ index: 1, term: 1, kind: 'configuration', payload: Buffer.alloc(300, 1) }],
 };
 
-/** A run of one process on one disk, and what the log must hold after each unit that was appended. */
+/** One process run on one disk, with the expected log contents after each write. */
 class Life {
   readonly world: World;
   readonly twins: Twin[];
-  /** What was known to be committed when each unit was appended. */
+  /** The commit index known when each write was appended. */
   private readonly commitIndexes: number[];
-  /** Units up to this one were reported durable. */
+  /** Writes up to this one were reported durable. */
   acknowledged = 0;
   commitIndex: number;
   private readonly opened: OpenedWal;
@@ -34,7 +34,7 @@ class Life {
     });
   }
 
-  /** As far as a store can have applied. */
+  /** The highest index that a store could have applied. */
   get appliedIndex(): number {
     return Math.min(
       this.commitIndexes[this.acknowledged] as number,
@@ -42,7 +42,7 @@ class Life {
     );
   }
 
-  /** Appends a random unit, or a new base, and lets some time pass. */
+  /** Appends a random write or a new base, and lets some time pass. */
   act(): void {
     const { random } = this.world;
     const { wal } = this.opened;
@@ -70,7 +70,10 @@ class Life {
     for (let steps = random.integer(0, 12); steps > 0; steps--) this.world.step();
   }
 
-  /** What was left after an end of this life: the unit that it stands at. Fails when that is not allowed. */
+  /**
+   * Recovers the disk that this run left and returns the matching model state. Fails if no allowed state
+   * matches.
+   */
   check(left: World): Twin {
     const found = readState(left, left.open({ appliedIndexFloor: this.appliedIndex }));
     const allowed = this.twins.slice(this.acknowledged).map((twin) => twin.describe());
@@ -114,7 +117,7 @@ describe('a log after a crash', () => {
     expect(segments).toBeGreaterThan(5);
   });
 
-  it('is whole or absent when the crash is in its creation', () => {
+  it('is complete or absent after a crash during its creation', () => {
     const twin = new Twin();
     twin.apply(first);
     let whole = 0;

@@ -1,6 +1,6 @@
-// Every flipped bit and every cut of a small log of several segments. Damage to a batch that has a successor
-// must be reported, never repaired; damage to the last one may cost that one; nothing else may change what
-// the log holds.
+// Every bit flip and truncation of a small log with several segments. Corruption in a batch that has a
+// successor must be reported, never repaired. Corruption in the last batch may lose that batch. Nothing else
+// may change the log's contents.
 
 import { beforeAll, describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -107,7 +107,7 @@ const zeroFrom =
   (bytes: Buffer): Buffer =>
     bytes.fill(0, offset);
 
-describe('a damaged log', () => {
+describe('a corrupt log', () => {
   it('is unchanged to begin with', () => {
     expect(outcome(segmentPath('wal', 1), (bytes) => bytes)).toBe(finalState);
     expect(batches.filter(({ path }) => path === segmentPath('wal', 1)).length).toBeGreaterThan(3);
@@ -117,7 +117,7 @@ describe('a damaged log', () => {
   it('reports every flipped bit in a batch that has a successor', () => {
     for (const { path, from, to } of batches.slice(0, -1)) {
       for (let offset = from; offset < to; offset++) {
-        // All bits of all heads; of long payloads one bit in each byte, another one each time.
+        // Flip every bit of the frame headers, and one varying bit per byte of long payloads.
         const bits = offset - from < 100 || to - offset <= 64 ? [0, 1, 2, 3, 4, 5, 6, 7] : [offset % 8];
         for (const bit of bits) {
           const found = outcome(path, flip(offset, bit));
@@ -179,7 +179,7 @@ describe('a damaged log', () => {
     }
   });
 
-  it('reports every file that is shorter than it was made', () => {
+  it('reports every file that is shorter than its preallocated size', () => {
     for (const segmentNumber of listSegments(original.disk, 'wal')) {
       for (let length = 0; length < 8_192; length += segmentNumber === 3 ? 3 : 29) {
         const found = outcome(segmentPath('wal', segmentNumber), (bytes) => bytes.subarray(0, length));
@@ -196,7 +196,7 @@ describe('a damaged log', () => {
     }
   });
 
-  it('treats zeros from some point of the last segment on as an end, elsewhere as damage', () => {
+  it('treats a zeroed tail as the end of the log in the last segment, and as corruption elsewhere', () => {
     const last = batches.at(-1) as Place;
     for (const { path, from, to } of batches) {
       for (let offset = from; offset < to; offset += 7) {
@@ -215,7 +215,7 @@ describe('a damaged log', () => {
     }
   });
 
-  it('cuts off whatever garbage stands after the last batch, and says so', () => {
+  it('truncates and reports any garbage after the last batch', () => {
     const { path, to } = batches.at(-1) as Place;
     const random = new Prng(4);
     const stale = original.disk
@@ -252,7 +252,7 @@ describe('a damaged log', () => {
     }
   });
 
-  it('never throws anything but KvorumError for random damage', () => {
+  it('throws only KvorumError for random corruption', () => {
     for (let seed = 0; seed < 2_000; seed++) {
       const random = new Prng(seed);
       const segmentNumber = random.integer(1, 5);

@@ -1,5 +1,5 @@
-// Segments that the log has cut off are used again: that they are, how many wait, and that neither a crash
-// nor a reader nor a full disk can tell them from new ones to anybody's harm.
+// Recycling of old WAL segments: that it happens, how many spares are kept, and that it is safe under
+// crashes, concurrent reads and a full disk.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -11,14 +11,14 @@ import { createWal, type Wal, type WalOptions } from '../../src/storage/wal/wal.
 import { readAll, World } from './wal-world.js';
 
 const segmentBytes = 8_192;
-/** Of 900 bytes. */
+/** Entries have 900 bytes. */
 const entriesPerSegment = 4;
 
 function entry(index: number, bytes = 900): LogEntry {
   return { index, term: 1, kind: 'command', payload: Buffer.alloc(bytes, 1 + (index % 255)) };
 }
 
-/** A log that is appended to and cut, each to its end. */
+/** A log whose appends and truncations each run to completion. */
 class Bench {
   readonly world = new World(1);
   readonly wal: Wal;
@@ -36,7 +36,7 @@ class Bench {
     return sparesIn(this.world);
   }
 
-  /** Files made since this was asked last. */
+  /** The number of files created since the last call. */
   countCreated(): number {
     return this.world.disk.log.splice(0).filter((line) => line.startsWith('createZeroed')).length;
   }
@@ -51,7 +51,7 @@ class Bench {
     for (let i = 0; i < segments * entriesPerSegment; i++) this.append();
   }
 
-  /** All but the last entry that is durable. */
+  /** Truncates all but the last durable entry. */
   cut(): void {
     this.baseIndex = this.acknowledgedIndex - 1;
     this.wal.noteCommitIndex(this.baseIndex);
@@ -64,7 +64,7 @@ function sparesIn(world: World): string[] {
   return world.disk.listSync('wal').filter((name) => name.endsWith('.spare'));
 }
 
-/** A log that was cut by more segments than it keeps. */
+/** A log that was truncated by more segments than it keeps as spares. */
 function withSpares(): Bench {
   const bench = new Bench();
   bench.fill(8);
@@ -73,7 +73,7 @@ function withSpares(): Bench {
   return bench;
 }
 
-describe('segments that were cut off', () => {
+describe('recycled segments', () => {
   it('are all that a steady load needs', () => {
     const bench = withSpares();
     bench.countCreated();
@@ -87,7 +87,7 @@ describe('segments that were cut off', () => {
     expect(bench.countCreated()).toBe(0);
   });
 
-  it('hold nothing but zeros behind their new header', () => {
+  it('hold only zeros after their new header', () => {
     const bench = withSpares();
     const old = bench.spares.map((name) => bench.world.disk.files.get(`wal/${name}`));
     bench.fill(1);
@@ -97,7 +97,7 @@ describe('segments that were cut off', () => {
     expect(body.equals(Buffer.alloc(segmentBytes - segmentHeaderBytes))).toBe(true);
   });
 
-  it('are not used again when they have another length than new ones', () => {
+  it('are not reused if their size differs from that of new segments', () => {
     const bench = new Bench();
     bench.append(30_000);
     bench.fill(3);
@@ -107,7 +107,7 @@ describe('segments that were cut off', () => {
     expect(new Set(lengths)).toEqual(new Set([segmentBytes]));
   });
 
-  it('are counted apart from the log, and go but for one when they are not needed for a minute', () => {
+  it('are counted separately from the log, and all but one are removed after an idle minute', () => {
     const { world, wal } = withSpares();
     expect(wal.logBytes).toBeLessThan(3 * segmentBytes);
     world.advance(59_000);
@@ -120,7 +120,7 @@ describe('segments that were cut off', () => {
     expect(wal.spareBytes).toBe(segmentBytes);
   });
 
-  it('are gone when the log is closed, at whatever step', () => {
+  it('are removed when the log is closed at any step', () => {
     for (let steps = 0; steps < 30; steps++) {
       const { world, wal, lastIndex } = withSpares();
       for (let i = 1; i <= 8; i++) wal.append({ entries: [entry(lastIndex + i)] }, () => undefined);
@@ -138,7 +138,7 @@ describe('segments that were cut off', () => {
     }
   });
 
-  it('are left alone by who only reads the log, and removed by the next start', () => {
+  it('are left alone by a read-only open, and removed by the next start', () => {
     const { world, baseIndex, lastIndex } = withSpares();
     const left = world.copy();
     expect(openReadOnlyWal(left.options({ appliedIndexFloor: baseIndex })).lastIndex).toBe(lastIndex);
@@ -147,7 +147,7 @@ describe('segments that were cut off', () => {
     expect(sparesIn(left)).toEqual([]);
   });
 
-  it('leave a whole log and no old batch in it, at whatever operation the power fails', () => {
+  it('leave an intact log without old batches after a power cut at any operation', () => {
     const bench = new Bench();
     const { world } = bench;
     const random = new Prng(7);
@@ -158,7 +158,8 @@ describe('segments that were cut off', () => {
       const { baseIndex, lastIndex } = recovered.log;
       expect(lastIndex).toBeGreaterThanOrEqual(bench.acknowledgedIndex);
       expect(readAll(left, wal, baseIndex + 1, lastIndex)).toHaveLength(lastIndex - baseIndex);
-      // Only the one write that was under way may be torn: anything else would be left from an earlier use.
+      // Only the write in progress may be torn. Any other garbage would be left from the segment's earlier
+      // use.
       expect(left.events.length).toBe(repairedTail === undefined ? 0 : 1);
       expect(repairedTail?.bytes ?? 0).toBeLessThan(1_300);
     };
@@ -188,7 +189,7 @@ describe('segments that were cut off', () => {
     expect(world.disk.log).toContain('write wal/0000000001.spare');
   });
 
-  it('give a read that is under way in them nothing, and no error', () => {
+  it('give a read in progress no entries and no error', () => {
     const bench = new Bench();
     const { world, wal } = bench;
     bench.fill(4);
@@ -223,8 +224,8 @@ describe('segments that were cut off', () => {
   });
 });
 
-describe('segments that were cut off, where room is scarce,', () => {
-  it('let the log go on at once, on a disk that takes no new file', () => {
+describe('recycled segments on a nearly full disk', () => {
+  it('let the log continue at once when no new file fits', () => {
     const bench = new Bench();
     bench.fill(3);
     bench.world.disk.capacityBytes = 0;
@@ -236,7 +237,7 @@ describe('segments that were cut off, where room is scarce,', () => {
     expect(bench.world.failures).toEqual([]);
   });
 
-  it('are given up, and kept again when there is room', () => {
+  it('are released, and kept again once there is space', () => {
     const bench = withSpares();
     bench.wal.noteRoom(true);
     bench.world.run();
@@ -250,7 +251,7 @@ describe('segments that were cut off, where room is scarce,', () => {
     expect(bench.spares).toHaveLength(3);
   });
 
-  it('make room for a new file where overwriting them needs room', () => {
+  it('free space for a new file if overwriting them needs space', () => {
     const bench = withSpares();
     bench.world.disk.failure = (operation, path) =>
       operation === 'write' && path.endsWith('.spare') ? 'ENOSPC' : undefined;

@@ -1,5 +1,5 @@
-// What the tests of the log share: a world with virtual time around it, and a dumb twin that says what the
-// log must hold after each unit.
+// Shared by the WAL tests: an environment with virtual time, and a simple model of what the log must hold
+// after each write.
 
 import { expect } from 'vitest';
 import type { Clock, NodeTimers } from '../../src/base/env.js';
@@ -110,7 +110,7 @@ export class World {
   }
 }
 
-/** What a log holds, kept the dumb way. */
+/** A simple model of a log's contents. */
 export class Twin {
   hardState: HardState = { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
   baseIndex = 0;
@@ -143,7 +143,7 @@ export class Twin {
     return twin;
   }
 
-  /** Term, vote and log, not the commit index: two states are the same when this is. */
+  /** Describes term, vote and entries, but not the commit index. Equal descriptions mean equal states. */
   describe(): string {
     const { currentTerm, votedFor } = this.hardState;
     return describeState(currentTerm, votedFor, this.baseIndex, this.entries);
@@ -165,8 +165,8 @@ export function describeState(
 }
 
 /**
- * Everything that an opened log holds, read back through `readEntries`; checks what it says of itself against
- * that.
+ * Reads back all contents of an opened log through `readEntries`, and checks the recovered metadata against
+ * them.
  */
 export function readState(world: World, { wal, recovered }: OpenedWal): string {
   const { hardState, log } = recovered;
@@ -210,7 +210,7 @@ function expectConsistent(recovered: RecoveredState, entries: readonly LogEntry[
   expect(hardState.commitIndex).toBeLessThanOrEqual(log.lastIndex);
 }
 
-/** A random unit that may follow the twin's state, which it is applied to. */
+/** Generates a random valid write and applies it to the model. */
 export function randomUnit(random: Prng, twin: Twin, commitIndex: number): WalUnit {
   const truncates = twin.lastIndex > Math.max(commitIndex, twin.baseIndex) && random.chance(0.25);
   const truncateSuffix = truncates

@@ -1,5 +1,4 @@
-// What the log promises to the loop that uses it: order, group commit, the idle frame, quota, failure,
-// identity.
+// The WAL's guarantees: ordering, group commit, the idle frame, quota, failure handling and identity.
 
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
@@ -27,7 +26,7 @@ function newWorld(seed = 1): World {
   return world;
 }
 
-/** An open log whose segments ahead are prepared, with the operations so far forgotten. */
+/** An open log with its segments preallocated and the disk's operation log cleared. */
 function ready(world: World, overrides = {}): Wal {
   const { wal } = world.open(overrides);
   world.run();
@@ -38,7 +37,7 @@ function ready(world: World, overrides = {}): Wal {
 const nothing = (): void => undefined;
 
 describe('group commit', () => {
-  it('has one write and one sync under way, and puts what arrives meanwhile into the next', () => {
+  it('has one write and sync in progress, and batches what arrives meanwhile', () => {
     const world = newWorld();
     const wal = ready(world);
     const done: number[] = [];
@@ -59,7 +58,7 @@ describe('group commit', () => {
     expect(world.disk.log.filter((line) => line.startsWith('sync '))).toHaveLength(2);
   });
 
-  it('says when it has held up a unit with what it writes for itself, and not with another unit', () => {
+  it('reports when a write was delayed by an internal write, but not by another append', () => {
     const world = newWorld();
     const wal = ready(world);
     const told: string[] = [];
@@ -71,7 +70,7 @@ describe('group commit', () => {
     world.step();
     append(3, 1_000);
     world.run();
-    // Behind the end of the segment, which has no room for it.
+    // This write does not fit, so it waits for the segment to be sealed.
     expect(told.splice(0)).toEqual(['2 done', '3 held up', '3 done']);
     append(4);
     world.step();
@@ -99,7 +98,7 @@ describe('group commit', () => {
     expect(world.open().recovered.log.lastIndex).toBe(9);
   });
 
-  it('refuses a gap, and the removal of committed entries', () => {
+  it('rejects a gap and the removal of committed entries', () => {
     const wal = ready(newWorld());
     expect(() => wal.append({ entries: [entry(3)] }, nothing)).toThrow('entry 3 appended where 2 is next');
     const world = newWorld();
@@ -111,8 +110,8 @@ describe('group commit', () => {
   });
 });
 
-describe('what a restart finds', () => {
-  it('is term, vote, commit index and entries', () => {
+describe('the state after a restart', () => {
+  it('has term, vote, commit index and entries', () => {
     const world = newWorld();
     const wal = ready(world);
     wal.append(
@@ -132,7 +131,7 @@ describe('what a restart finds', () => {
     ]);
   });
 
-  it('has all entries about the members that are in the log, however old', () => {
+  it('has all configuration entries in the log, however old', () => {
     const world = newWorld();
     const wal = ready(world);
     const members = (index: number, text: string) =>
@@ -172,7 +171,7 @@ describe('what a restart finds', () => {
     }
   });
 
-  it('is the same as what a dumb twin holds, over many restarts', () => {
+  it('matches the model over many restarts', () => {
     for (let seed = 1; seed <= 25; seed++) {
       const world = newWorld(seed);
       const twin = new Twin();
@@ -209,7 +208,7 @@ describe('what a restart finds', () => {
     }
   });
 
-  it('does not reach what the store has applied: damage', () => {
+  it('is corrupt if the log ends before the store’s applied index', () => {
     const world = newWorld();
     expect(() => world.open({ appliedIndexFloor: 2 })).toThrow(
       /ends here with entry 1, but the store has applied 2/,
@@ -262,7 +261,7 @@ describe('the idle frame', () => {
 });
 
 describe('reading while the log changes', () => {
-  it('never returns entries that were cut off meanwhile', () => {
+  it('never returns entries that were truncated meanwhile', () => {
     const world = newWorld();
     const wal = ready(world, { segmentBytes: 65_536 });
     for (let i = 2; i <= 40; i++) wal.append({ entries: [entry(i, 1_000)] }, nothing);
@@ -307,7 +306,7 @@ describe('reading while the log changes', () => {
     expect(counts).toEqual([1, 1, 2, 4]);
   });
 
-  it('reports damage and read errors', () => {
+  it('reports corruption and read errors', () => {
     const world = newWorld();
     const wal = ready(world);
     wal.append({ entries: [entry(2, 400)] }, nothing);
@@ -366,7 +365,7 @@ describe('a failing disk', () => {
     expect(world.failures.map((error) => (error as KvorumError).code)).toEqual(['DISK']);
   });
 
-  it('goes on with its spare segments when the disk is full, says so, and recovers alone', () => {
+  it('continues in preallocated segments when the disk is full, reports it, and recovers by itself', () => {
     const world = newWorld();
     const wal = ready(world);
     world.disk.capacityBytes = 3 * 8_192;
@@ -392,7 +391,7 @@ describe('a failing disk', () => {
     expect(world.open().recovered.log.lastIndex).toBe(26);
   });
 
-  it('can be closed while it waits for room', () => {
+  it('can be closed while it waits for disk space', () => {
     const world = newWorld();
     const wal = ready(world);
     world.disk.capacityBytes = 0;
@@ -427,7 +426,7 @@ describe('size', () => {
     expect(() => world.open({ appliedIndexFloor: 34 })).toThrow(/begins after entry 35/);
   });
 
-  it('has room for a unit larger than a segment', () => {
+  it('allows a write larger than a segment', () => {
     const world = newWorld();
     const wal = ready(world);
     const big = { entries: [entry(2, 30_000), entry(3, 5)] };
@@ -443,7 +442,7 @@ describe('size', () => {
 });
 
 describe('identity and format', () => {
-  it('refuses the log of another cluster or node', () => {
+  it('rejects the log of another cluster or node', () => {
     const world = newWorld();
     expect(() => world.open({ clusterId: 'other' })).toThrow(/is the log of node n1 of cluster cluster/);
     let code: unknown;
@@ -455,7 +454,7 @@ describe('identity and format', () => {
     expect(code).toBe('IDENTITY');
   });
 
-  it('refuses a newer format and says what to do', () => {
+  it('rejects a newer format and says what to do', () => {
     const world = newWorld();
     const bytes = Buffer.from(world.disk.bytesOf(segmentPath('wal', 1)));
     bytes.writeUInt32LE(2, 8);
@@ -469,7 +468,7 @@ describe('identity and format', () => {
       throw new Error('the log was opened');
     };
     const current = { log: 'wal', store: 'db', catchingUp: false };
-    // A flipped bit makes no newer kvorum: that would be no damage, and nobody would mend it.
+    // A flipped bit must not look like a newer format, which would never be repaired.
     expect(refusal().message).toMatch(/the checksum of its header is wrong/);
     expect(damageOf(refusal(), current)?.what).toBe('log');
     bytes.writeUInt32LE(0, 12);
@@ -478,7 +477,7 @@ describe('identity and format', () => {
     expect(damageOf(refusal(), current)).toBeUndefined();
   });
 
-  it('refuses to make a log where there is one, and sizes that make no sense', () => {
+  it('rejects creating a log over an existing one, and invalid sizes', () => {
     const world = newWorld();
     expect(() => createWal(world.options(), first)).toThrow(/there is a log/);
     expect(() => createWal(world.options({ directory: 'other', segmentBytes: 100 }), first)).toThrow(
