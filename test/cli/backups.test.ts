@@ -45,14 +45,16 @@ describe('ranking backups', () => {
     const lines = rankingLines(ranked([of('n2', { term: 4, index: 120 }), n1])).join(' ');
     expect(lines).toContain('n1 is the most up to date: up to entry 125 of term 4');
     expect(lines).toContain('Entries after 120 may never have been acknowledged');
-    expect(factsOf(n1, header.savedMs + 7_300_000).join('\n')).toMatch(/2 h ago[^]*of the last 5 entries/);
+    expect(factsOf(n1, header.savedMs + 7_300_000).join('\n')).toMatch(
+      /2 h ago[^]*the last 5 entries may be uncommitted/,
+    );
   });
 
   test('lists different clusters separately', () => {
     const other = of('other', { clusterId: 'c'.repeat(32), clusterName: null, term: 99 });
     const lines = rankingLines(ranked([of('old', { term: 3 }), other, of('new', { term: 4 })])).join('\n');
     expect(lines).toMatch(/^cluster shop.*\n.*\nnew .*\nold [^]*new is the most up to date[^]*\n\ncluster c/);
-    expect(lines).not.toContain('other holds');
+    expect(lines).not.toContain('other is the most up to date');
   });
 });
 

@@ -1,4 +1,4 @@
-// What `kvorum start --join` says while its node catches up.
+// Tests the progress that `kvorum start --join` prints while its node catches up.
 
 import { expect, test } from 'vitest';
 import { showCatchUp, type CatchUpLook } from '../../src/cli/terminal/catch-up.js';
@@ -16,7 +16,7 @@ async function linesOf(lookAt: (ms: number) => CatchUpLook | undefined): Promise
   return lines;
 }
 
-test('a line every five seconds, until it keeps up with writes that go on', async () => {
+test('prints a line every five seconds until the node keeps up with ongoing writes', async () => {
   const lines = await linesOf((ms) => {
     if (ms < 7_000) return { ...empty, trouble: 'receiving a snapshot', snapshotBytes: ms / 10 };
     return { ...empty, entriesBehind: 20, commitIndex: ms, appliedIndex: ms - 5 };
@@ -28,7 +28,7 @@ test('a line every five seconds, until it keeps up with writes that go on', asyn
   ]);
 });
 
-test('who is stuck is told why, until it is removed', async () => {
+test('prints why a node is stuck, until it is removed', async () => {
   const lines = await linesOf((ms) => (ms < 3_000 ? { ...empty, trouble: 'not responding' } : undefined));
   expect(lines).toEqual(['catching up: entry 0 of 900 (the leader reports: not responding)']);
 });

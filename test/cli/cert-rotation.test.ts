@@ -296,7 +296,7 @@ describe('a file', () => {
       power.hasLinks = hasLinks;
       const path = join(folder, `a${String(hasLinks)}`);
       createFile(path, 'mine', 'secret');
-      expect(() => createFile(path, 'yours', 'secret')).toThrow(`cannot make ${path}`);
+      expect(() => createFile(path, 'yours', 'secret')).toThrow(`cannot create ${path}`);
       expect(readFileSync(path, 'utf8')).toBe('mine');
     }
     power.hasLinks = true;

@@ -1,4 +1,4 @@
-// `kvorum cert`: what each command makes, refuses and says, in a folder of its own.
+// Tests what each `kvorum cert` command creates, rejects and prints, in a temporary directory.
 
 import { spawnSync } from 'node:child_process';
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
@@ -66,14 +66,14 @@ async function cert(...parts: string[]): Promise<Said> {
   return said;
 }
 
-/** With `--json`, a line each. */
+/** Runs the command with `--json` and parses each line. */
 async function certJson(...parts: string[]): Promise<Record<string, unknown>[]> {
   const { out } = await cert(...parts, '--json');
   const lines = out.split('\n').filter((line) => line !== '');
   return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
 }
 
-/** That the command is refused as a wrong use, with these words, and leaves every file as it was. */
+/** Expects a usage error with this message, and that no file changes. */
 async function expectRefusal(words: string | RegExp, ...parts: string[]): Promise<void> {
   const before = filesBelow('.');
   const error: unknown = await cert(...parts).then(
@@ -97,7 +97,7 @@ const textOf = (path: string): { source: string; text: string } => ({
 });
 const certificateAt = (path: string): X509Certificate => new X509Certificate(readFileSync(path));
 
-/** What a node or user would start with; throws when it could not. */
+/** Loads the credentials of a node or user. Throws if they are unusable. */
 function credentialsOf(name: string, folder = 'certs'): Credentials {
   const [certificate, key] = [`${folder}/${name}.crt`, `${folder}/${name}.key`].map(textOf);
   return new Credentials({ ca: textOf(`${folder}/ca.crt`), certificate, key }, Date.now());
@@ -114,8 +114,8 @@ function expectStrict(name: string, folder = 'certs'): void {
 const rules = { cluster: 'shop', names: new Map(), denied: new Set<string>() };
 const modeOf = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 
-describe('an authority', () => {
-  test('is made in a folder that only its owner enters', async () => {
+describe('a CA', () => {
+  test('is created in a directory that only its owner can access', async () => {
     const { out } = await cert('init', 'shop');
     expect(out).toContain('certs/ca.crt: the CA certificate of shop');
     expect(readdirSync('certs')).toEqual(['.gitignore', 'ca.crt', 'ca.key']);
@@ -126,7 +126,7 @@ describe('an authority', () => {
     expect(report).toMatchObject({ identity: null, isAuthority: true, daysLeft: 3_650 });
   });
 
-  test('is made once, in each folder', async () => {
+  test('is created only once per directory', async () => {
     await cert('init', 'shop', '--folder', 'a b');
     await expectRefusal(
       "a b/ca.crt already exists: kvorum cert rotate --folder 'a b' replaces",
@@ -137,7 +137,7 @@ describe('an authority', () => {
     await expectRefusal('"a/b" is not a valid cluster name', 'init', 'a/b', '--folder', 'new');
   });
 
-  test('takes the key that a crash before its certificate has left', async () => {
+  test('reuses a key that a crash left without a certificate', async () => {
     await cert('init', 'shop');
     const key = readFileSync('certs/ca.key', 'utf8');
     rmSync('certs/ca.crt');
@@ -152,7 +152,7 @@ describe('an authority', () => {
 describe('nodes and users', () => {
   beforeEach(() => cert('init', 'shop'));
 
-  test('get keys and certificates that say who they are and where', async () => {
+  test('get keys and certificates with their identity and hosts', async () => {
     const members = [
       { id: 'n1', address: 'DB1.example.com:7401' },
       { id: 'n2', address: '[fd00:0::2]:7401' },
@@ -180,7 +180,7 @@ describe('nodes and users', () => {
     }
   });
 
-  test('are refused all together when one of them is wrong', async () => {
+  test('are all rejected if one of them is invalid', async () => {
     await cert('node', 'n1');
     await expectRefusal('certs/node-n1.crt already exists: kvorum cert renew n1', 'node', 'n2', 'n1');
     await expectRefusal('"n/2" is not a valid name', 'node', 'n3', 'n/2');
@@ -206,12 +206,12 @@ describe('nodes and users', () => {
     ['{"members":[{}]}', 'members.0.id is missing: it must be a string'],
     ['{', 'cluster.json is not JSON'],
     [Buffer.of(0x61, 0xff), 'cluster.json is not valid UTF-8 text'],
-  ])('are refused with the cluster file %s', async (content, words) => {
+  ])('are rejected with the cluster file %s', async (content, words) => {
     writeFileSync('cluster.json', content);
     await expectRefusal(words, 'node', 'n2', '--cluster', 'cluster.json');
   });
 
-  test('are refused while they are denied', async () => {
+  test('are rejected while they are on the deny list', async () => {
     writeFileSync('certs/denied', '# left in May\nkvorum://shop/user/ann # stolen\n');
     await expectRefusal('kvorum://shop/user/ann is denied in certs/denied', 'user', 'ann');
     writeFileSync('certs/denied', 'ann\n');
@@ -238,7 +238,7 @@ describe('nodes and users', () => {
   });
 });
 
-describe('where the authority is elsewhere', () => {
+describe('when the CA is on another machine', () => {
   beforeEach(async () => {
     await cert('init', 'shop');
     mkdirSync('far/certs', { recursive: true });
@@ -246,7 +246,7 @@ describe('where the authority is elsewhere', () => {
   });
   const far = ['--folder', 'far/certs'];
 
-  test('a key stays where it is made, and its request is signed', async () => {
+  test('the key stays where it was created, and its request is signed', async () => {
     const { out } = await cert('node', 'n1', '--host', 'db1', ...far);
     expect(out).toContain('\n  kvorum cert sign node-n1.request\n');
     expect(readdirSync('far/certs')).toEqual(['.gitignore', 'ca.crt', 'node-n1.key', 'node-n1.request']);
@@ -261,7 +261,7 @@ describe('where the authority is elsewhere', () => {
     await expectRefusal('node-n1.crt already exists', 'node', 'n1', ...far);
   });
 
-  test('a request is refused that was changed, or is not what its file says', async () => {
+  test('a request is rejected if it was modified or does not match its file name', async () => {
     await cert('node', 'n1', ...far);
     const path = 'far/certs/node-n1.request';
     const request = readFileSync(path, 'utf8');
@@ -292,13 +292,13 @@ describe('where the authority is elsewhere', () => {
     await refuse(asks({ cluster: 'x' }), 'belongs to a different cluster than the CA, which belongs to shop');
     await refuse(asks({}, ['a:1']), 'asks for a:1, which is not a valid host');
     await refuse(asks({ kind: 'user' }, ['a']), 'asks for hosts', 'far/certs/user-n1.request');
-    // An editor or a mail program may do this much.
+    // An editor or mail program may change the line endings.
     writeFileSync(path, request.replaceAll('\n', '\r\n'));
     await cert('sign', path);
     credentialsOf('node-n1', 'far/certs');
   });
 
-  test('a certificate is replaced by one for the same key only, unless it is denied', async () => {
+  test('a certificate is replaced only by one for the same key, and not if it is denied', async () => {
     await cert('node', 'n1', ...far);
     const path = 'far/certs/node-n1.request';
     await cert('sign', path);
@@ -319,7 +319,7 @@ describe('where the authority is elsewhere', () => {
     await expectRefusal('already exists for a different key than that of', 'sign', path);
   });
 
-  test('a key that nobody would take is not signed', async () => {
+  test('a weak key is not signed', async () => {
     const { privateKey: key } = generateKeyPairSync('rsa', { modulusLength: 1_024 });
     const identity = { cluster: 'shop', kind: 'user', name: 'ann' } as const;
     writeFileSync('user-ann.request', requestOf({ identity, hosts: [] }, key));
@@ -330,7 +330,7 @@ describe('where the authority is elsewhere', () => {
     expect(judge(certificateAt('user-ann.crt'), rules)).toEqual(identity);
   });
 
-  test('somebody must say which cluster it is', async () => {
+  test('the cluster name must be known', async () => {
     rmSync('far/certs/ca.crt');
     await expectRefusal('cannot determine the cluster name from far/certs/ca.crt', 'user', 'ann', ...far);
     writeFileSync('cluster.json', '{"name":"shop","members":[{"id":"n1","address":"a:1"}]}');
@@ -364,7 +364,7 @@ describe('certificates are renewed', () => {
     ['node-n1', 'node-n2', 'user-ann'].map((name) => certificateAt(`certs/${name}.crt`).serialNumber);
   const renewed = (before: string[]): boolean[] => serials().map((serial, index) => serial !== before[index]);
 
-  test('when they end within 60 days, for the same key, hosts and time', async () => {
+  test('when they expire within 60 days, with the same key, hosts and validity period', async () => {
     const before = serials();
     const key = readFileSync('certs/node-n1.key', 'utf8');
     const { out } = await cert('renew');
@@ -379,7 +379,7 @@ describe('certificates are renewed', () => {
     expectStrict('node-n1');
   });
 
-  test('also after they have ended, by name, or all', async () => {
+  test('also after expiry, by name, or with --all', async () => {
     const before = serials();
     expect(await certJson('renew', 'ann')).toMatchObject([
       { kind: 'renewed', certificate: 'certs/user-ann.crt' },
@@ -406,7 +406,7 @@ describe('certificates are renewed', () => {
     await expectRefusal('give names or --all, not both', 'renew', 'n1', '--all');
   });
 
-  test('only when the authority has signed them, and nobody has denied them', async () => {
+  test('only if the CA signed them and they are not denied', async () => {
     await cert('init', 'shop', '--folder', 'evil');
     await cert('node', 'n3', '--folder', 'evil', '--days', '10');
     copyFileSync('evil/node-n3.crt', 'certs/node-n3.crt');
@@ -427,7 +427,7 @@ describe('certificates are renewed', () => {
     await expectRefusal('cannot be renewed: the key of kvorum://shop/user/ann is denied', 'renew', 'ann');
   });
 
-  test('by a request where there is no authority, with the key that is there', async () => {
+  test('through a request for the existing key if there is no CA key', async () => {
     rmSync('certs/ca.key');
     rmSync('certs/user-ann.key');
     copyFileSync('certs/node-n1.key', 'certs/node-n2.key');
@@ -438,7 +438,7 @@ describe('certificates are renewed', () => {
     expect(out).toContain('\n  kvorum cert sign node-n1.request\n');
   });
 
-  test('not by an authority that has ended; one that ends first is warned of', async () => {
+  test('not by an expired CA, and with a warning if the CA expires first', async () => {
     await cert('init', 'shop', '--days', '5', '--folder', 'short');
     const { words } = await cert('user', 'ann', '--folder', 'short');
     expect(words).toMatch(/^warning: the CA expires first, .* rotate --folder short replaces it$/m);
@@ -455,7 +455,7 @@ describe('certificates are renewed', () => {
   });
 });
 
-test('while the authority is replaced OpenSSL accepts old and new certificates', async () => {
+test('OpenSSL accepts old and new certificates during a CA rotation', async () => {
   await cert('init', 'shop');
   await cert('node', 'n1');
   for (const step of [1, 2, 3]) {
@@ -465,8 +465,8 @@ test('while the authority is replaced OpenSSL accepts old and new certificates',
   }
 });
 
-describe('what certificates say', () => {
-  test('is shown of a file, of a folder, and as JSON', async () => {
+describe('cert show', () => {
+  test('describes a file or a directory, as text or JSON', async () => {
     await expectRefusal('cannot read certs: ENOENT', 'show');
     await cert('init', 'shop');
     await cert('node', 'n1', '--days', '40');
@@ -491,7 +491,7 @@ describe('what certificates say', () => {
     await expectRefusal('large.crt has 1048577 bytes', 'show', 'large.crt');
   });
 
-  test('tells old and new apart while the authority is replaced, of a running node too', async () => {
+  test('distinguishes the old and new CA during a rotation, also for a running node', async () => {
     await cert('init', 'shop');
     await cert('node', 'n1');
     const read = (name: string): string => readFileSync(`certs/${name}`, 'utf8');
@@ -506,12 +506,12 @@ describe('what certificates say', () => {
       const [old, next] = (step?.['authorities'] as { fingerprint: string }[]).map((one) => one.fingerprint);
       expect([old, next === old]).toEqual([before, false]);
       const { out } = await cert('rotate', '--yes');
-      for (const one of [old, next]) expect(out).toContain(`\n  authority ${one}, from 2`);
+      for (const one of [old, next]) expect(out).toContain(`\n  CA ${one}, valid from 2`);
       expect([await signerAt('certs/node-n1.crt'), await signerAt(address)]).toEqual([next, old]);
       server.setSecureContext({ cert: read('node-n1.crt'), key: read('node-n1.key') });
       expect(await signerAt(address)).toBe(next);
       expect(await certJson('show', address, '--folder', '.')).toMatchObject([{ signedBy: null }]);
-      expect((await cert('show', address)).out).toContain(`\n  signed by   ${next}\n`);
+      expect((await cert('show', address)).out).toContain(`\n  signed by    ${next}\n`);
     } finally {
       server.close();
     }
@@ -520,7 +520,7 @@ describe('what certificates say', () => {
     );
   });
 
-  test('is followed by a warning when they end within 30 days, or have ended', async () => {
+  test('warns about certificates that have expired or expire within 30 days', async () => {
     await cert('init', 'shop', '--days', '45');
     await cert('node', 'n1', '--days', '40');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 11 * dayMs });
@@ -528,8 +528,8 @@ describe('what certificates say', () => {
     expect(words).toMatch(/^warning: certs\/node-n1\.crt expires on .{10}: kvorum cert renew renews it\n$/);
     vi.setSystemTime(Date.now() + 31 * dayMs);
     const { out, words: later } = await cert('show');
-    expect(later).toMatch(/^warning: certs\/ca.crt ends on .{10}: kvorum cert rotate replaces it$/m);
+    expect(later).toMatch(/^warning: certs\/ca.crt expires on .{10}: kvorum cert rotate replaces it$/m);
     expect(later).toMatch(/^warning: certs\/node-n1.crt expired on .{10}: /m);
-    expect(out).toMatch(/\d, ended$/m);
+    expect(out).toMatch(/\d, expired$/m);
   });
 });

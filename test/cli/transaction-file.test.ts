@@ -1,4 +1,4 @@
-// A transaction file gives exactly the text that it shows, or is refused with the line.
+// Tests that a transaction file yields exactly the text it shows, or is rejected with a line number.
 
 import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../src/cli/terminal/exit-codes.js';
@@ -42,7 +42,7 @@ describe('an unquoted value', () => {
     '[draft] title',
     'note: call',
     '> 5',
-  ])('%j is refused with the advice to quote it', (value) => {
+  ])('%j is rejected with the advice to quote it', (value) => {
     expect(() => parse(fileWith(value))).toThrow(UsageError);
     expect(() => parse(fileWith(value))).toThrow(/^txn.yaml, line 3, column \d+: .*put it in quotes$/);
     expect(parse(fileWith(`'${value}'`))).toEqual({ success: [{ put: 'k', value }] });
@@ -79,7 +79,7 @@ test.each([
     'line 3, column 18: the YAML alias *self is inside its own anchor',
   ],
   [`${fileWith('a')}---\n${fileWith('b')}`, 'line 4, column 1: the file must hold one YAML document'],
-])('%j is refused', (text, message) => {
+])('%j is rejected', (text, message) => {
   expect(() => parse(text)).toThrow(message);
 });
 

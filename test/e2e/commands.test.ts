@@ -155,7 +155,7 @@ describe('put and get', () => {
     expect(again.stderr).toContain('it should not exist');
     expect((await kvorum(['get', 'first'])).stdout).toBe('1');
     expect((await kvorum(['put', '--help'])).stdout.replace(/\s+/g, ' ')).toContain(
-      '0: only if it does not exist',
+      '0 means only if it does not exist',
     );
     expect((await kvorum(['put', 'first', '2', '--if-revision', '-1'])).code).toBe(2);
   });
