@@ -212,7 +212,7 @@ describe('kvorum chaos', () => {
       pressCtrlC(running);
       const result = await running.result;
       expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
-      expect(result.stderr).not.toContain('by itself');
+      expect(result.stderr).not.toContain('exited unexpectedly');
       // Until it heard of Ctrl-C the load may have begun, and some of it come to something.
       expectCutShort(result, out);
       expect(existsSync(join(out, 'report.html'))).toBe(true);
