@@ -146,7 +146,7 @@ describe('an offer', () => {
     const { max } = formatLevels;
     stage.offer('n1', 5, max + 1);
     stage.run(50);
-    const words = `this node knows format levels up to ${max}, and it is of ${max + 1}: upgrade this node`;
+    const words = `the snapshot has format level ${max + 1}, but this node supports levels up to ${max}: upgrade this node`;
     expect(stage.take()).toEqual([`refused 0 ${words}`]);
     expect([...stage.target.stores.stores.keys()]).not.toContain('db-2');
     stage.offer('n1', 6, 1);
@@ -171,11 +171,11 @@ describe('an offer', () => {
     stage.offer('n3', 77);
     // Written, but of a sending that is over. The new one waits for it.
     stage.run(50);
-    const refused = 'refused 2 node n3 offers another one';
+    const refused = 'refused 2 node n3 offered another snapshot';
     expect(stage.take()).toEqual(['cursor 0.0', 'written 1', 'written 2', refused, 'cursor 6.0']);
     // A late chunk of the first sending.
     stage.chunk('history', stage.history().slice(6, 8), { sequence: 3 });
-    expect(stage.take()).toEqual(['refused 3 this snapshot is over']);
+    expect(stage.take()).toEqual(['refused 3 this snapshot transfer has ended']);
     stage.sendingId = 77;
     stage.sequence = 0;
     stage.chunk('history', stage.history().slice(6), {}, 'n3');
@@ -277,7 +277,7 @@ describe('a sender that does not keep to the rules', () => {
   test('chunks before the cursor, or more than the window, close the link', () => {
     const early = new Stage();
     early.offer();
-    expect(() => early.chunk('history', early.history())).toThrow(/without waiting for answers/);
+    expect(() => early.chunk('history', early.history())).toThrow(/without waiting for acknowledgements/);
     const greedy = new Stage();
     greedy.begin();
     for (let i = 0; i < 10; i++) greedy.chunk('history', greedy.history().slice(i, i + 1));
@@ -302,7 +302,7 @@ describe('a sender that does not keep to the rules', () => {
     [
       'a sequence left out',
       (stage) => stage.chunk('history', stage.history(), { sequence: 2 }),
-      /where 1 was due/,
+      /expected chunk 1,/,
     ],
     [
       'a wrong hash',
@@ -348,7 +348,7 @@ describe('a sender that does not keep to the rules', () => {
       'refused 2 snapshot record V/1.0 comes after tables',
     ]);
     stage.chunk('history', stage.history());
-    expect(stage.take()).toEqual(['refused 3 this snapshot is over']);
+    expect(stage.take()).toEqual(['refused 3 this snapshot transfer has ended']);
     stage.begin();
     stage.sendAll();
     stage.expectStaged();
@@ -357,7 +357,7 @@ describe('a sender that does not keep to the rules', () => {
   test('chunks of no sending at all', () => {
     const stage = new Stage();
     stage.chunk('history', stage.history());
-    expect(stage.take()).toEqual(['refused 1 this snapshot is over']);
+    expect(stage.take()).toEqual(['refused 1 this snapshot transfer has ended']);
     stage.run(100);
     expect([...stage.target.stores.stores.keys()]).toEqual([]);
   });
@@ -441,7 +441,7 @@ describe('a staging store that is of no use is removed', () => {
     expect(stage.target.stores.removed).toEqual([]);
     stage.run(2 * minuteMs);
     expect(stage.target.stores.removed).toEqual(['db-2']);
-    expect(stage.take()).toEqual(['cursor 0.0', 'written 1', 'refused 1 nothing came for it']);
+    expect(stage.take()).toEqual(['cursor 0.0', 'written 1', 'refused 1 no data arrived for it']);
     stage.begin();
     stage.sendAll();
     stage.expectStaged();
