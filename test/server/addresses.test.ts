@@ -1,4 +1,4 @@
-// What an address is, where members are, and a name of one's own that is known late.
+// Address validation, member addresses in the cluster view, and a listen host name that resolves late.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -22,26 +22,26 @@ describe('an address', () => {
     ['localhost:7401', 'localhost', 7401],
     ['10.0.0.1:1', '10.0.0.1', 1],
     ['[::1]:65535', '::1', 65535],
-  ])('%s', (text, host, port) => {
+  ])('accepts %s', (text, host, port) => {
     expect(addressFault(text)).toBeUndefined();
     expect(splitAddress(text)).toEqual({ host, port });
   });
 
   test.each(['', 'localhost', ':1', 'a b:1', 'http://a:1', '::1:7', '[::1]', 'a:1:2', '[x]:1', 'a:123456'])(
-    'not %j',
+    'rejects %j',
     (text) => expect(addressFault(text)).toBe('must be host:port'),
   );
 
-  test.each(['a:0', 'a:65536'])('not %j, by its port', (text) => {
+  test.each(['a:0', 'a:65536'])('rejects %j for its port', (text) => {
     expect(addressFault(text)).toMatch(/^must have a port of 1 to 65535, not \d+$/);
   });
 });
 
-describe('where members are', () => {
+describe('member addresses', () => {
   const at = (port: number): { nodeId: string; address: string }[] =>
     ['n2', 'n1'].map((nodeId) => ({ nodeId, address: `${nodeId}:${port}` }));
 
-  test('what moves is told once', () => {
+  test('each address change is reported once', () => {
     const view = new ClusterView('n1', at(1));
     expect(view.memberIds).toEqual(['n1', 'n2']);
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:1' }]);
@@ -53,7 +53,7 @@ describe('where members are', () => {
     expect(view.addressOf('n2')).toBe('n2:2');
   });
 
-  test('a list of others moves nobody', () => {
+  test('a list with different members changes no address', () => {
     const view = new ClusterView('n1', at(1));
     const others = [...at(2), { nodeId: 'n3', address: 'n3:2' }];
     expect(() => view.move(others)).toThrow(/n1, n2, n3, but this node was started with n1, n2/);
@@ -61,7 +61,7 @@ describe('where members are', () => {
     expect(view.addressOf('n1')).toBe('n1:1');
   });
 
-  test('who joins dials the one that has taken a place, and not the one that had it', () => {
+  test('a joining node dials the replacement, not the member it replaced', () => {
     const formation = {
       clusterId: 'c',
       formatLevel: 1,
@@ -85,7 +85,7 @@ describe('where members are', () => {
   });
 });
 
-describe('who the members are', () => {
+describe('membership', () => {
   const founders = ['n1', 'n2'].map((nodeId) => {
     return { nodeId, instanceId: '0'.repeat(32), address: `${nodeId}:1` };
   });
@@ -93,7 +93,7 @@ describe('who the members are', () => {
   const first = membersOf(formation);
   const joined = { ...first.members[0], nodeId: 'n3', address: 'n3:1', isMoved: true } as ClusterMember;
 
-  /** Of n1, whose file says that n2 is at n2:2. */
+  /** The view of n1, whose cluster file has n2 at n2:2. */
   function formed(): ClusterView {
     const view = new ClusterView('n1', [
       { nodeId: 'n1', address: 'n1:1' },
@@ -106,7 +106,7 @@ describe('who the members are', () => {
   const follow = (view: ClusterView, members: ClusterMembers, index: number): void =>
     view.follow(view.readConfiguration(encodeMembers(members)), index);
 
-  test('the log says it, and where they are, the file until an entry has', () => {
+  test('comes from the log, with addresses from the file until an entry sets them', () => {
     const view = formed();
     expect(view.claim).toBeUndefined();
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
@@ -125,7 +125,7 @@ describe('who the members are', () => {
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:9' }]);
   });
 
-  test('who may still ask for votes is dialed until its removal was applied', () => {
+  test('a member that may still request votes is dialed until its removal is applied', () => {
     const view = formed();
     const without = { ...first, members: first.members.slice(0, 1), removed: ['n2'] };
     view.apply({ index: 5, payload: encodeMembers(first) });
@@ -135,7 +135,7 @@ describe('who the members are', () => {
     expect([view.others.length, view.isRemoved('n2')]).toEqual([0, true]);
   });
 
-  test('what a member names is taken when it is newer, and decides for whom a repair waits', () => {
+  test('a newer membership reported by a peer is adopted, and decides which members a repair waits for', () => {
     const view = formed();
     const more = { ...first, members: [...first.members, joined] };
     expect(view.voters).toEqual([['n1', 'n2']]);
@@ -144,12 +144,12 @@ describe('who the members are', () => {
     expect(view.addressOf('n3')).toBe('n3:1');
   });
 
-  test('what was never decided hides nobody once its sender has taken it back', () => {
+  test('an uncommitted membership hides no member once its sender has retracted it', () => {
     const view = formed();
     const heir = { ...joined, address: 'n2:2', role: 'newcomer' as const, replaces: 'n2' };
     view.heard('n4', claimOf({ ...first, members: [...first.members, heir] }, 100, false));
     expect(view.others).toEqual([{ nodeId: 'n3', address: 'n2:2' }]);
-    // Its entry was replaced by that of another leader, and it has greeted again.
+    // Another leader overwrote its entry, and it has repeated the handshake.
     expect(view.heard('n4', claimOf(first, 8, false))).toBe(true);
     expect(view.others).toEqual([{ nodeId: 'n2', address: 'n2:2' }]);
     expect(view.heard('n4', undefined)).toBe(true);
@@ -157,7 +157,7 @@ describe('who the members are', () => {
     expect(view.heard('n4', undefined)).toBe(false);
   });
 
-  test('what was never decided is doubted when who is heard is not reached by it', () => {
+  test('an uncommitted membership becomes suspect when it makes a connected peer unreachable', () => {
     const view = formed();
     const elsewhere = first.members.map((member) => ({ ...member, address: 'n2:9', isMoved: true }));
     const claim = claimOf({ ...first, members: elsewhere.slice(1) }, 100, false);
@@ -167,20 +167,20 @@ describe('who the members are', () => {
     expect(view.addressOf('n2')).toBe('n2:9');
     expect([view.doubt('n2'), view.doubt('n2')]).toEqual([true, false]);
     expect(view.addressOf('n2')).toBe('n2:2');
-    // Whoever says so again may be right.
+    // A peer that reports it again may be right.
     view.heard('n4', claim);
     expect(view.addressOf('n2')).toBe('n2:9');
-    // As new, and decided.
+    // Equally new, and committed.
     view.heard('n2', claimOf({ ...first, members: [...first.members, joined] }, 100));
     expect([view.addressOf('n2'), view.addressOf('n3')]).toEqual(['n2:2', 'n3:1']);
   });
 
-  test('an own entry that may never be decided is doubted too, and believed again, by turns', () => {
+  test('an uncommitted local entry is alternately suspected and trusted', () => {
     const view = formed();
     const elsewhere = first.members.map((member) => {
       return { ...member, address: `${member.nodeId}:9`, isMoved: true };
     });
-    // The leader that moved n2 was lost before anybody else had the entry.
+    // The leader that moved n2 was lost before any other node had the entry.
     follow(view, { ...first, members: elsewhere }, 7);
     expect(view.addressOf('n2')).toBe('n2:9');
     expect([view.doubt('n2'), view.addressOf('n2')]).toEqual([true, 'n2:2']);
@@ -190,21 +190,21 @@ describe('who the members are', () => {
     expect([view.addressOf('n2'), view.doubt('n2')]).toEqual(['n2:9', false]);
   });
 
-  test('a repair waits for those that were decided, whatever a replaced leader has in its log', () => {
+  test('a repair waits for the committed members, whatever a deposed leader has in its log', () => {
     const view = formed();
     const joining = { ...first, members: [...first.members, { ...joined, role: 'joining' as const }] };
-    // Many entries of n1 were never decided; a change among them has a higher index than the one that was.
+    // Many of n1's entries were never committed. One is a change with a higher index than the committed one.
     view.heard('n1', claimOf(joining, 100, false));
     const fourth = { ...joined, nodeId: 'n4', address: 'n4:1' };
     view.heard('n2', claimOf({ ...first, members: [...first.members, fourth] }, 96));
     expect(new Set(view.voters.flat())).toEqual(new Set(['n1', 'n2', 'n3', 'n4']));
-    // Who was removed by what was decided is no voice, and neither is who counts on him.
+    // A member whose removal is committed does not count, nor does a report that relies on it.
     view.heard('n2', claimOf({ ...first, members: [fourth], removed: ['n1', 'n2'] }, 98));
     expect(view.voters).toEqual([['n4']]);
   });
 });
 
-describe('a name of one’s own', () => {
+describe('the listen host name', () => {
   const failure = (errno: string): KvorumError =>
     new KvorumError('CONFIG', 'cannot listen', { details: { errno } });
 
@@ -226,13 +226,13 @@ describe('a name of one’s own', () => {
     return { events, tries };
   }
 
-  test('is waited for while it is not known', async () => {
+  test('is retried until it resolves', async () => {
     const { events, tries } = await listenAfter([failure('ENOTFOUND'), failure('EAI_AGAIN')]);
     expect(tries).toBe(3);
     expect(events.map((event) => event.kind)).toEqual(['ownNameUnknown', 'ownNameUnknown']);
   });
 
-  test('is not waited for without end, and no other error is', async () => {
+  test('is retried for a limited time, and other errors are not retried', async () => {
     const never = Array.from({ length: 1_000 }, () => failure('ENOTFOUND'));
     await expect(listenAfter(never)).rejects.toThrow('cannot listen');
     await expect(listenAfter([failure('EADDRINUSE')])).rejects.toThrow('cannot listen');

@@ -1,4 +1,4 @@
-// What becomes of the leases of clients without a certificate on the day on which clients must show one.
+// What happens to anonymous clients' leases when client certificates become required.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -29,7 +29,7 @@ function newFolder(): string {
   return folder;
 }
 
-test('they end with their keys, and those of users stay', async () => {
+test('anonymous leases are revoked with their keys, and those of users stay', async () => {
   const folder = newFolder();
   const certs = join(folder, 'certs');
   mkdirSync(certs);
@@ -62,14 +62,14 @@ test('they end with their keys, and those of users stay', async () => {
 
 interface Bench {
   readonly told: NodeEvent[];
-  /** What was asked of the leader, by kind. */
+  /** The kinds of the requests sent to the leader. */
   readonly asked: string[];
   readonly table: LeaseTable;
   readonly look: () => void;
   readonly leases: AnonymousLeases;
 }
 
-/** A node that leads, with three leases, two of them nobody's. */
+/** A leader with three leases, two of them anonymous. */
 function bench(folder: string, areLetIn: boolean, facts: { level?: number; role?: string } = {}): Bench {
   const { level = commandLevels.principal, role = 'leader' } = facts;
   const table = new LeaseTable();
@@ -99,7 +99,7 @@ function bench(folder: string, areLetIn: boolean, facts: { level?: number; role?
   return { told, asked, table, look: () => look(), leases };
 }
 
-test('the log tells of them before, and they end once', () => {
+test('the log warns in advance, and the leases are revoked once', () => {
   const folder = newFolder();
   const open = bench(folder, true);
   open.look();
@@ -114,13 +114,13 @@ test('the log tells of them before, and they end once', () => {
   closed.look();
   expect(closed.asked).toEqual(['revokeLease', 'revokeLease', 'closeSession']);
   closed.look();
-  // What has no owner now was begun by somebody who had to prove who he is.
+  // A lease without an owner was now granted to an authenticated caller.
   closed.table.grant(4, 1_000, 0, undefined);
   closed.look();
   expect([closed.told.length, closed.asked.length]).toEqual([1, 3]);
 });
 
-test('none end where clients always had certificates, or where nothing has an owner yet', () => {
+test('no lease is revoked if certificates were always required, or if leases have no owners yet', () => {
   const folder = newFolder();
   const always = bench(folder, false);
   always.look();

@@ -1,4 +1,4 @@
-// The backups that one node gives: from when on they begin, what they hold in memory, and how they end.
+// Online backups: when they start, what they hold in memory, and how they end.
 
 import { describe, expect, test } from 'vitest';
 import { Backups } from '../../src/server/backup/backups.js';
@@ -8,7 +8,7 @@ import { partsOf, versionsIn } from '../backup/samples.js';
 import { Bench, put } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
-/** A reader that takes a frame whenever it is told to. */
+/** A reader that pulls frames on demand. */
 class Reader implements StreamOut {
   readonly frames: Uint8Array[] = [];
   source: StreamSource | undefined;
@@ -38,7 +38,7 @@ class World {
   readonly time = new VirtualTime();
   readonly bench = new Bench();
   readonly failures: Error[] = [];
-  /** How often the store was asked not to wait for more. */
+  /** How often an immediate flush was requested. */
   hastened = 0;
   readonly backups: Backups;
   private asked: (() => void)[] = [];
@@ -71,7 +71,7 @@ class World {
     return reader;
   }
 
-  /** The node knows that it is as new as the cluster is. */
+  /** Confirms the pending read barrier. */
   confirm(): void {
     for (const ask of this.asked.splice(0)) ask();
   }
@@ -99,8 +99,8 @@ function readAll(world: World, reader: Reader): void {
   }
 }
 
-describe('a backup that a node gives', () => {
-  test('waits for a confirmation, and until the store holds what was applied by then', () => {
+describe('an online backup', () => {
+  test('waits for the read barrier, and until the store holds what was applied by then', () => {
     const world = new World();
     world.bench.run(put('a', '1'));
     world.write();
@@ -120,7 +120,7 @@ describe('a backup that a node gives', () => {
     expect([reader.ending, keysOf(reader)]).toEqual(['OK', ['a', 'b']]);
   });
 
-  test('reads no further than its reader does', () => {
+  test('reads ahead of its reader only by a bounded amount', () => {
     const world = new World();
     for (let i = 0; i < 3_000; i++) world.bench.run(put(`k${i}`, 'v'));
     world.write();
@@ -134,14 +134,14 @@ describe('a backup that a node gives', () => {
     const reader = world.open();
     world.confirm();
     world.settle();
-    // What it is the state of, and the beginning of its history.
+    // The applied record, and the start of history.
     expect(pages).toBe(2);
     readAll(world, reader);
     expect(keysOf(reader)).toHaveLength(3_000);
     expect(pages).toBeGreaterThan(6);
   });
 
-  test('ends the node when the store gives back other bytes than were written', () => {
+  test('stops the node when the store is corrupt', () => {
     const world = new World();
     for (const key of ['a', 'b', 'c']) world.bench.run(put(key, 'value'));
     world.write();
@@ -156,7 +156,7 @@ describe('a backup that a node gives', () => {
     expect(reader.ending).toBeUndefined();
   });
 
-  test('is broken off when the replica ends, and others find its place when it is closed', () => {
+  test('fails when the replica stops, and frees its slot when it is closed', () => {
     const world = new World();
     const readers = [world.open(), world.open()];
     expect(() => world.open()).toThrow(/already serving 2 backups/);

@@ -1,5 +1,5 @@
-// Connections of clients whose network is in the test's hands: what a client says arrives as bytes, what the
-// node sends is decoded, and how much a link takes is the test's to say. And a caller without any connection.
+// Client connections over a fake network, which encodes requests, decodes responses and lets the test control
+// send buffers. Also a caller without a connection.
 
 import type { Identity, LinkId, Network } from '../../src/base/env.js';
 import type { KvorumError } from '../../src/base/errors.js';
@@ -16,7 +16,7 @@ import { ownVersions } from '../../src/wire/versions.js';
 import { Held, Numbers } from './stream-topics.js';
 import { VirtualTime } from './snapshot-world.js';
 
-/** Keeps what it is answered. */
+/** Records its responses. */
 export class FakeCaller implements Caller {
   principal: Principal = anonymous;
   readonly limits = { requestsMax: 1_000, streamsMax: 10 };
@@ -62,16 +62,16 @@ export class ClientsWorld {
   readonly time = new VirtualTime();
   readonly sent = new Map<LinkId, ServerFrame[]>();
   readonly closed = new Map<LinkId, string>();
-  /** Links that take nothing more. */
+  /** Links that reject sends. */
   readonly full = new Set<LinkId>();
-  /** Links over which nothing leaves: what is sent stays with the node, as `buffered`. */
+  /** Links that never drain: sent bytes accumulate in `buffered`. */
   readonly stuck = new Set<LinkId>();
   readonly buffered = new Map<LinkId, number>();
-  /** Links from which nothing more is taken. */
+  /** Links that the node has paused. */
   readonly paused = new Set<LinkId>();
-  /** Who has proved to be at the other end. */
+  /** The authenticated identity of each link. */
   readonly identities = new Map<LinkId, Identity>();
-  /** Why the network has no place for a client that said hello. */
+  /** The network's admission error for a client that has sent its hello. */
   admit: (link: LinkId) => KvorumError | undefined = () => undefined;
   readonly events: NodeEvent[] = [];
   readonly requests: { readonly caller: Caller; readonly frame: RequestFrame }[] = [];
@@ -80,7 +80,7 @@ export class ClientsWorld {
   readonly held = new Held();
   readonly streams: Streams;
   readonly clients: Clients;
-  /** Something asked for the end of the turn. */
+  /** A flush was requested for the end of the tick. */
   isWoken = false;
 
   constructor(limits: Partial<WorldLimits> = {}, request?: ClientsOptions['request']) {
@@ -107,7 +107,7 @@ export class ClientsWorld {
     });
   }
 
-  /** A connection on which hello was said and answered. */
+  /** Opens a connection and completes its handshake. */
   connect(link: LinkId): void {
     this.clients.accept(link);
     this.say(link, clientHello);
@@ -118,14 +118,14 @@ export class ClientsWorld {
     this.clients.receive(link, encodeClientFrames(frames));
   }
 
-  /** What was put off until now, and nothing that is put off by that. */
+  /** Runs the callbacks deferred so far, but not those that they defer. */
   runDeferred(): void {
     let isOver = false;
     this.time.after(0, () => (isOver = true));
     this.time.run(0, () => isOver);
   }
 
-  /** Ends a turn; only when something asked for its end. */
+  /** Ends the tick, if a flush was requested. */
   turn(): void {
     if (!this.isWoken) return;
     this.isWoken = false;
@@ -133,7 +133,7 @@ export class ClientsWorld {
     this.streams.flush();
   }
 
-  /** Turns until nothing asks for another. */
+  /** Runs ticks until no more are requested. */
   turns(): void {
     for (let turns = 0; this.isWoken; turns++) {
       if (turns > 100_000) throw new Error('it does not come to rest');
@@ -141,13 +141,13 @@ export class ClientsWorld {
     }
   }
 
-  /** All that a link held has left. */
+  /** Empties the link's send buffer. */
   drain(link: LinkId): void {
     this.buffered.delete(link);
     this.clients.drained(link);
   }
 
-  /** What was sent over a link since it was last asked for, without the hello. */
+  /** The frames sent over a link since the last call, without the hello. */
   take(link: LinkId): ServerFrame[] {
     const frames = this.sent.get(link) ?? [];
     this.sent.delete(link);

@@ -1,5 +1,5 @@
-// Connections of clients: the handshake, the accounting of requests, and that an answer which cannot be given
-// costs its own request or connection and nothing else.
+// Client connections: the handshake, request accounting, and that a response that cannot be sent affects only
+// its own request or connection.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -18,7 +18,7 @@ function got(requestId: number, change: Partial<KeyRecord>): AnswerFrame {
   return { kind: 'got', requestId, revision: 1, record: { ...record, leaseId: 0, ...change } };
 }
 
-/** A record whose value throws as soon as it is looked at. */
+/** A record whose value throws when it is read. */
 function throwing(requestId: number): AnswerFrame {
   const frame = got(requestId, {});
   if (frame.kind !== 'got' || frame.record === undefined) throw new Error('not a record');
@@ -31,7 +31,7 @@ function throwing(requestId: number): AnswerFrame {
 }
 
 describe('a caller', () => {
-  test('gets its answers at the end of the turn, in one message and in order', () => {
+  test('gets its responses at the end of the tick, in one message and in order', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.say(1, status(1), status(2));
@@ -45,7 +45,7 @@ describe('a caller', () => {
     expect(world.take(1)).toEqual([counted(2), counted(1)]);
   });
 
-  test('asks in the name that the network has proved', () => {
+  test('has the principal that the network authenticated', () => {
     const world = new ClientsWorld();
     world.identities.set(1, { cluster: 'shop', kind: 'user', name: 'ada' });
     world.identities.set(2, { cluster: 'shop', kind: 'node', name: 'n1' });
@@ -68,14 +68,14 @@ describe('a caller', () => {
     expect(a).not.toBe(c);
   });
 
-  test('is refused requests over its limit, until one is answered', () => {
+  test('has requests over its limit rejected until one completes', () => {
     const world = new ClientsWorld({ requestsMax: 2 });
     world.connect(1);
     world.say(1, status(1), status(2), status(3));
     world.turn();
     expect(world.take(1)).toMatchObject([{ kind: 'error', requestId: 3, code: 'OVERLOADED' }]);
     expect(world.requests).toHaveLength(2);
-    // The refusal has not made room for one more.
+    // The rejection has not freed a slot.
     world.say(1, status(4));
     world.turn();
     expect(world.take(1)).toMatchObject([{ requestId: 4, code: 'OVERLOADED' }]);
@@ -84,7 +84,7 @@ describe('a caller', () => {
     expect(world.requests.at(-1)?.frame.requestId).toBe(5);
   });
 
-  test('gets no answer to what it has cancelled, and is told of it', () => {
+  test('gets no response to a cancelled request, and reports it as cancelled', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.say(1, status(1), status(2), { kind: 'cancel', requestId: 1 }, { kind: 'cancel', requestId: 99 });
@@ -94,12 +94,12 @@ describe('a caller', () => {
     caller?.answer(counted(2));
     world.turn();
     expect(world.take(1)).toEqual([counted(2)]);
-    // Nothing waits: what was cancelled in vain is forgotten, and its number can be used.
+    // With nothing pending, cancellations of unknown ids are forgotten and the ids can be reused.
     world.say(1, status(99));
     expect(caller?.isCancelled(99)).toBe(false);
   });
 
-  test('that is gone is seen to be gone, and what it is answered is dropped', () => {
+  test('that has disconnected is marked as gone, and its responses are dropped', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.say(1, status(1));
@@ -112,7 +112,7 @@ describe('a caller', () => {
     expect(world.take(1)).toEqual([]);
   });
 
-  test('that reads its answers too slowly is cut off, alone', () => {
+  test('that reads its responses too slowly is disconnected without affecting others', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.connect(2);
@@ -127,7 +127,7 @@ describe('a caller', () => {
   });
 });
 
-describe('an answer that cannot be encoded', () => {
+describe('a response that cannot be encoded', () => {
   const tooLarge = (requestId: number): AnswerFrame =>
     got(requestId, { value: new Uint8Array(wireLimits.messageBytesMax) });
 
@@ -154,7 +154,7 @@ describe('an answer that cannot be encoded', () => {
       expect(world.take(2)).toEqual([counted(1)]);
       expect(world.closed.size).toBe(0);
       expect(world.events.map(({ kind }) => kind)).toEqual(['frameNotEncoded']);
-      // The connection goes on, and its accounting with it.
+      // The connection and its accounting keep working.
       world.say(1, status(4));
       one?.answer(counted(4));
       world.turn();
@@ -162,7 +162,7 @@ describe('an answer that cannot be encoded', () => {
     });
   }
 
-  test('to a raise of the format level leaves open whether it took effect', () => {
+  test('gives a format upgrade an unknown outcome', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.say(1, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1_000, level: 2 });
@@ -177,7 +177,7 @@ describe('an answer that cannot be encoded', () => {
     expect(world.take(1)).toMatchObject([{ kind: 'error', requestId: 1, outcome: 'unknown' }]);
   });
 
-  test('to a write leaves open whether it took effect', () => {
+  test('gives a write an unknown outcome', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.say(1, status(1));
@@ -189,7 +189,7 @@ describe('an answer that cannot be encoded', () => {
     expect(world.take(1)).toMatchObject([{ kind: 'error', code: 'INTERNAL', outcome: 'unknown' }]);
   });
 
-  test('and belongs to no request ends its connection, and no other', () => {
+  test('closes only its own connection if it belongs to no request', () => {
     const world = new ClientsWorld();
     world.connect(2);
     world.hello = undefined;
@@ -212,7 +212,7 @@ describe('a connection', () => {
     expect(world.closed.get(1)).toBe('PROTOCOL: the first frame on a client connection must be a hello');
   });
 
-  test('that says nothing is closed after a while; one that greets stays', () => {
+  test('that sends nothing is closed after a timeout, and one that sends a hello stays', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.clients.accept(2);
@@ -223,8 +223,8 @@ describe('a connection', () => {
   });
 });
 
-describe('when there is no place for a client that comes', () => {
-  /** A node with places for so many, taken by links 1 and up. */
+describe('when all client slots are taken', () => {
+  /** A node with this many slots, taken by links 1 and up. */
   function fullWorld(places: number): ClientsWorld {
     const world = new ClientsWorld();
     for (let link = 1; link <= places; link++) world.connect(link);
@@ -247,9 +247,10 @@ describe('when there is no place for a client that comes', () => {
     creditBytes: 100,
   };
 
-  test('one that asks for nothing goes for it, and none that does', () => {
+  test('an idle client is evicted, and no active one is', () => {
     const world = fullWorld(5);
-    // Waits for an answer; has a stream; will ask for something while it is looked for idle ones.
+    // One has a pending request, one has a stream, and one sends a request during the search for idle
+    // clients.
     world.say(1, status(1));
     world.say(2, openStream);
     world.clients.accept(11);

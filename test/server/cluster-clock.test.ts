@@ -23,7 +23,7 @@ describe('cluster time', () => {
     expect(cluster.timeMs).toBe(40);
   });
 
-  test('a leader continues from the largest stamp in its log', () => {
+  test('a leader continues from the largest timestamp in its log', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
     cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
@@ -33,8 +33,8 @@ describe('cluster time', () => {
     expect(cluster.stamp().clusterTimeMs).toBe(800);
   });
 
-  // Leases were kept since by a leader whose log had less: they must not end early.
-  test('what another leader stamped in vain does not count', () => {
+  // A leader whose log had an earlier time has renewed leases since. They must not expire early.
+  test('a timestamp that was truncated from the log does not count', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
     cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
@@ -48,7 +48,7 @@ describe('cluster time', () => {
     expect(cluster.unloggedMs).toBe(0);
   });
 
-  test('a new leader adds how long it heard the last one after the newest stamp, and no more', () => {
+  test('a new leader adds only the time it heard its predecessor after the newest timestamp', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
     const hear = (afterMs: number): void => cluster.advance((clock.now += afterMs));
@@ -65,7 +65,7 @@ describe('cluster time', () => {
     expect(cluster.stamp().clusterTimeMs).toBe(840);
   });
 
-  test('what a leader has not logged it has when it leads again, without the time between', () => {
+  test('a re-elected leader keeps its unlogged time, but not the time between its terms', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
     cluster.startLeading();
@@ -99,7 +99,7 @@ describe('cluster time', () => {
     expect(cluster.stamp().clusterTimeMs).toBe(150);
   });
 
-  test('never runs faster than the monotonic clock, however often it is asked', () => {
+  test('never runs faster than the monotonic clock, however often it is read', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
     cluster.startLeading();

@@ -29,7 +29,7 @@ describe('the id of a member', () => {
     expect(messageOf(withId(id))).toBe('accepted');
   });
 
-  test.each(nodeIds.bad)('may not be %j, and the rule is named', (id) => {
+  test.each(nodeIds.bad)('may not be %j, and the error states the rule', (id) => {
     expect(messageOf(withId(id))).toMatch(/members\.0\.id must be 1 to 64 letters, digits/);
   });
 });
@@ -55,11 +55,11 @@ describe('the bytes of a cluster file', () => {
     ['UTF-16 without', utf16],
     ['UTF-16, big-endian', Buffer.from(utf16WithMark).swap16()],
     ['UTF-16, big-endian, without', Buffer.from(utf16).swap16()],
-  ])('may be %s, with the line ends of Windows', (_name, bytes) => {
+  ])('may be %s, with Windows line endings', (_name, bytes) => {
     expect(load(bytes)).toEqual(members.map(({ id, address }) => ({ nodeId: id, address })));
   });
 
-  test('that are no text are refused with what to do', () => {
+  test('are rejected with advice if they are not text', () => {
     const latin1 = Buffer.from(text.replace('n1', 'n\u00e4'), 'latin1');
     expect(() => load(latin1)).toThrow(/cluster\.json is not valid UTF-8 text: save it as UTF-8/);
     expect(() => load(Buffer.from([0xff, 0xfe, 0x00, 0xd8]))).toThrow(/not valid UTF-16LE text: save it as/);
@@ -71,7 +71,7 @@ describe('cluster file', () => {
     expect(loadClusterFile('cluster.example.json').members.length).toBe(3);
   });
 
-  test('defaults and single overrides', () => {
+  test('applies defaults and individual overrides', () => {
     const config = parseClusterConfig({ members, raft: { heartbeatIntervalMs: 20 } }, 'test.json');
     expect(config.members).toEqual(members.map(({ id, address }) => ({ nodeId: id, address })));
     expect(config.node).toEqual({
@@ -80,9 +80,9 @@ describe('cluster file', () => {
     });
   });
 
-  test('every setting that it names is taken', () => {
+  test('every setting in the file takes effect', () => {
     const lowest = Object.entries(nodeSettings).map(([group, settings]) => {
-      // The budget has to hold what its parts get more.
+      // The budget must cover the increase of its parts.
       const more = group === 'memory' ? 6 : 1;
       const values = Object.entries(settings).map(([name, { default: preset }]) => [name, preset + more]);
       return [group, Object.fromEntries(values)] as const;
@@ -180,16 +180,16 @@ describe('cluster file', () => {
       'test.json: raft has no field "heartBeat"; ' +
         `the fields are ${Object.keys(defaultNodeConfig.raft).join(', ')}`,
     ],
-  ])('says in a sentence what is wrong and what belongs there: %j', (json, words) => {
+  ])('explains what is wrong and what is expected: %j', (json, words) => {
     expect(messageOf(json)).toContain(words);
   });
 
-  test('at most seven members', () => {
+  test('allows at most seven members', () => {
     const eight = Array.from({ length: 8 }, (_, i) => ({ id: `m${i}`, address: `h:${i + 1}` }));
     expect(messageOf({ members: eight })).toContain('members must have at most 7 entries');
   });
 
-  test('a file that is missing or not JSON is named', () => {
+  test('the error names a file that is missing or not JSON', () => {
     expect(() => loadClusterFile('/nonexistent/cluster.json')).toThrow(/\/nonexistent\/cluster\.json/);
     expect(() => loadClusterFile('README.md')).toThrow(/README\.md.*JSON|cannot read/);
   });

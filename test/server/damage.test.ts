@@ -1,5 +1,5 @@
-// Members of a virtual cluster whose log or store is damaged, and members that fall behind a short log: they
-// come back by themselves, lose nothing, and promise nothing twice (the checkers of the simulator say so).
+// Simulated members with a corrupt log or store, or that fall behind the retained log. They recover
+// automatically, lose nothing and break no promise, as the simulator's checkers verify.
 
 import { describe, expect, it } from 'vitest';
 import type { DamageKind } from '../../src/sim/plan/faults.js';
@@ -27,18 +27,18 @@ const damage = (kind: DamageKind, atMs: number, node: number, position = 0.4): F
   return { kind: 'damage', atMs, node, downMs: 300, damage: kind, position };
 };
 
-describe('a damaged disk in a cluster', () => {
+describe('a corrupt disk in a cluster', () => {
   it.each([
     ['log', 'bitFlip', 3],
     ['store', 'storeOpen', 4],
-  ] as const)('is replaced with what the others have: the %s', (what, kind, seed) => {
+  ] as const)('is repaired from the other members: the %s', (what, kind, seed) => {
     const { said } = run(planOfThree(seed, [damage(kind, 4_000, 1), damage(kind, 8_000, 1, 0.6)]));
     expect(said(`recovering from corruption: the ${what}`)).toBe(2);
     expect(said('all required members responded')).toBe(2);
     expect(said('repair complete')).toBeGreaterThan(0);
   });
 
-  it('waits while another member is away', () => {
+  it('is not repaired while another member is down', () => {
     const away = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
     const crash: Fault = { kind: 'crash', atMs: 3_900, node: 2, downMs: 4_000, ...away };
     const { said } = run(planOfThree(5, [crash, damage('storeOpen', 4_000, 1)]));
@@ -47,8 +47,8 @@ describe('a damaged disk in a cluster', () => {
   });
 });
 
-describe('a member that was away', () => {
-  it('gets a snapshot when the log of the others begins later', () => {
+describe('a member that was down', () => {
+  it('gets a snapshot when the others no longer have the entries it needs', () => {
     const away = { machine: 'power', unsynced: 'none', entries: 'none', afterEffects: 0 } as const;
     const crashes = [0, 1, 2].map((node): Fault => {
       return { kind: 'crash', atMs: 1_500 + 3_500 * node, node, downMs: 2_500, ...away };

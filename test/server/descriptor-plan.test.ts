@@ -1,4 +1,4 @@
-// How a node divides the descriptors of its process, at every limit.
+// How a node divides its file descriptors, at every process limit.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ const plan = (limit: number, openNow = 20, otherMembers = 2, clientsMax = 10_000
   planDescriptors({ openFiles: { limit, source: 'the system', openNow }, otherMembers, clientsMax });
 
 describe('descriptors', () => {
-  it('are never promised twice, and go to the node itself first', () => {
+  it('are never overcommitted, and go to the node itself first', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 100_000 }),
@@ -35,14 +35,14 @@ describe('descriptors', () => {
     );
   });
 
-  it('that are few leave few clients, and that are many as many as the settings say', () => {
+  it('limit clients when scarce, and allow the configured number when plentiful', () => {
     expect(plan(20_000).clientsMax).toBe(10_000);
     expect(plan(1_024).clientsMax).toBeGreaterThan(600);
     expect(plan(1_024).clientsMax).toBeLessThan(1_000);
     expect(plan(100).clientsMax).toBeLessThan(30);
   });
 
-  it('that are too few are a CONFIG error with the least that is needed', () => {
+  it('give a CONFIG error with the required minimum when too few', () => {
     expect(() => plan(60)).toThrow(
       expect.objectContaining({
         code: 'CONFIG',
@@ -51,7 +51,7 @@ describe('descriptors', () => {
     );
   });
 
-  it('are counted with care where nobody counts them', () => {
+  it('are budgeted conservatively when the limit is unknown', () => {
     const openFiles = { limit: 1_024, source: 'the system', openNow: undefined } as const;
     const uncounted = planDescriptors({ openFiles, otherMembers: 2, clientsMax: 10_000 });
     expect(uncounted.clientsMax).toBeLessThan(plan(1_024).clientsMax);
@@ -59,7 +59,7 @@ describe('descriptors', () => {
 });
 
 describe('the limit of open files', () => {
-  it('is read as the system writes it', () => {
+  it('is parsed from the format of the operating system', () => {
     const line = (soft: string): string =>
       `Limit                     Soft Limit           Hard Limit           Units\n` +
       `Max open files            ${soft.padEnd(21)}524288               files\n`;
@@ -68,7 +68,7 @@ describe('the limit of open files', () => {
     expect(softLimitIn('nothing of that')).toBeUndefined();
   });
 
-  it('is known of this process', () => {
+  it('is known for this process', () => {
     const { limit, openNow } = openFilesOfProcess();
     expect(limit).toBeGreaterThan(openNow ?? 0);
   });

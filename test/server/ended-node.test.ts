@@ -1,4 +1,5 @@
-// A node inside a process that goes on after it: however it ended, nothing of its data folder stays open.
+// A node embedded in a process that outlives it leaves no file of its data directory open, however it
+// stopped.
 
 import fs, { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
@@ -31,7 +32,7 @@ function linkOf(descriptor: string): string {
   try {
     return readlinkSync(`/proc/self/fd/${descriptor}`);
   } catch {
-    // It was the one that listed the folder.
+    // This descriptor was the one that listed the directory.
     return '';
   }
 }
@@ -51,7 +52,7 @@ async function startAlone(): Promise<{ server: RunningServer; endpoint: string }
   return { server, endpoint };
 }
 
-describe.runIf(process.platform === 'linux')('a node that has ended', () => {
+describe.runIf(process.platform === 'linux')('a stopped node', () => {
   it('has no file open after it was stopped', async () => {
     const { server, endpoint } = await startAlone();
     const client = await connect({ endpoints: [endpoint], timeoutMs: patienceMs });
@@ -62,7 +63,7 @@ describe.runIf(process.platform === 'linux')('a node that has ended', () => {
     expect(openFiles()).toEqual([]);
   });
 
-  it('has none after its disk failed, and can be started again', async () => {
+  it('has no file open after a disk failure, and can be restarted', async () => {
     const { server, endpoint } = await startAlone();
     const client = await connect({ endpoints: [endpoint], timeoutMs: patienceMs });
     await client.put('key', 'value');

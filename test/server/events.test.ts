@@ -1,4 +1,4 @@
-// What happens in a node is told as events: each kind is told by somebody, and the log is made from them.
+// Node events: every kind is reported somewhere, and the log is built from them.
 
 import { readFileSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +13,7 @@ import { VirtualTime } from './snapshot-world.js';
 
 const source = fileURLToPath(new URL('../../src/', import.meta.url));
 
-/** Where events are declared and read, not told. */
+/** Files that declare or consume events rather than report them. */
 const declarations = ['events.ts', 'event-lines.ts', 'event-log.ts'];
 
 function tellers(): string {
@@ -26,7 +26,7 @@ function tellers(): string {
     .join('\n');
 }
 
-test('every kind of event is told by somebody', () => {
+test('every kind of event is reported somewhere', () => {
   const code = tellers();
   expect(nodeEventKinds.length).toBeGreaterThan(40);
   expect(nodeEventKinds.filter((kind) => !code.includes(`'${kind}'`))).toEqual([]);
@@ -52,7 +52,7 @@ describe('the log', () => {
     return { log: new EventLog({ logger, clock, timers }), lines, time };
   }
 
-  test('has one line for each event, with its kind, its words and what it holds', () => {
+  test('has one line per event, with its kind, message and fields', () => {
     const { log, lines } = bench();
     log.write({ kind: 'peerReset', peer: 'n2' });
     log.write({ kind: 'leaderChanged', leaderId: undefined, term: 7, isLeader: false });
@@ -68,7 +68,7 @@ describe('the log', () => {
     ]);
   });
 
-  test('advises no timeout for a long round trip that the settings would refuse', () => {
+  test('never recommends a timeout that the settings would reject', () => {
     const { log, lines } = bench();
     const { electionTimeoutMsMax } = raftSettings;
     const longestMs = electionTimeoutMsMax.max / 20;
@@ -86,7 +86,7 @@ describe('the log', () => {
     expect(beyond).not.toMatch('set it to');
   });
 
-  test('sums up what comes again from one source, at the end of ten seconds', () => {
+  test('summarizes repeats from one source after ten seconds', () => {
     const { log, lines, time } = bench();
     const begun = (peer: string, sendingId: number): void =>
       log.write({ kind: 'snapshotSendBegun', peer, sendingId });
@@ -111,7 +111,7 @@ describe('the log', () => {
     expect(lines).toHaveLength(4);
   });
 
-  test('lets a few lines pass of what has no source, and sums up the others', () => {
+  test('logs a few events that have no source, and summarizes the rest', () => {
     const { log, lines, time } = bench();
     for (let term = 1; term <= 25; term++) {
       log.write({ kind: 'leaderChanged', leaderId: 'n2', term, isLeader: false });
@@ -128,7 +128,7 @@ describe('the log', () => {
     ]);
   });
 
-  test('says at its end what was left out until then', () => {
+  test('reports the suppressed lines when it is closed', () => {
     const { log, lines, time } = bench();
     for (let i = 0; i < 3; i++) log.write({ kind: 'snapshotSendBegun', peer: 'n2', sendingId: i });
     log.close();
@@ -141,7 +141,7 @@ describe('the log', () => {
     expect(lines).toHaveLength(2);
   });
 
-  test('tells a bounded number of sources apart, and sums up all others together', () => {
+  test('tracks a bounded number of sources, and summarizes all others together', () => {
     const { log, lines, time } = bench();
     const begun = (peer: string): void => log.write({ kind: 'snapshotSendBegun', peer, sendingId: 1 });
     for (let i = 0; i < 100_000; i++) begun(`n${i}`);
@@ -155,9 +155,9 @@ describe('the log', () => {
   });
 });
 
-describe('what strangers can cause in the log', () => {
+describe('log output caused by unauthenticated connections', () => {
   const words = 'x'.repeat(1_000);
-  /** One event of each kind, as long as it can be made. */
+  /** One event of each kind, at its maximum length. */
   const worst: { readonly [K in KindByAnyone]: (i: number) => EventOf<K> } = {
     peerLinkClosed: (link) => ({ kind: 'peerLinkClosed', link, code: 'PROTOCOL', message: words }),
     buffersFull: (closed: number) => ({
@@ -197,7 +197,7 @@ describe('what strangers can cause in the log', () => {
     const bytes = lines.reduce((sum, line) => sum + Buffer.byteLength(line), 0);
     expect(lines.length).toBeGreaterThan(minutes * Object.keys(worst).length);
     expect(bytes / minutes).toBeLessThan(20_000);
-    // Nothing is lost of how often it happened.
+    // The total count is preserved.
     log.close();
     const told = lines.map((line) => (JSON.parse(line) as { omitted?: number }).omitted ?? 1);
     const all = 60 * minutes * 100 * Object.keys(worst).length;

@@ -1,5 +1,5 @@
-// Raising the format level: what the leader asks for before it proposes, and how a raise is answered. And the
-// level of commands and entries, where they come in.
+// Format upgrades: what the leader checks before proposing one, and how it responds. Also the level checks on
+// incoming commands and entries.
 
 import { describe, expect, test } from 'vitest';
 import { thisSoftware, type Software } from '../../src/kv/format-level.js';
@@ -22,7 +22,7 @@ import { VirtualTime } from './snapshot-world.js';
 const newer: Software = { ...thisSoftware, formatLevelMax: 3 };
 const times = { clusterTimeMs: 5, wallTimeMs: 6 };
 
-/** Node n1 of three leads at level 1; all of them know levels up to 3. */
+/** Node n1 of three leads at level 1. All three support levels up to 3. */
 class Bench {
   readonly state = { formatLevel: 1 };
   readonly raft = { role: 'leader' as 'leader' | 'follower', isTransferring: false, leaderId: 'n1' };
@@ -67,7 +67,7 @@ class Bench {
     this.raise.request(this.caller, { kind: 'raiseFormat', requestId, timeoutMs: 1_000, level });
   }
 
-  /** The answers so far: the level, or the code and the words of an error. */
+  /** The responses so far: the level, or an error's code and message. */
   take(): string[] {
     return this.caller.answers.splice(0).map((frame) => {
       if (frame.kind === 'formatRaised') return `${frame.requestId} at ${frame.formatLevel}`;
@@ -76,8 +76,8 @@ class Bench {
   }
 }
 
-describe('a raise', () => {
-  test('is proposed as an entry of the new level, and answered when it has taken effect', () => {
+describe('a format upgrade', () => {
+  test('is proposed as an entry of the new level, and confirmed once it is applied', () => {
     const bench = new Bench();
     bench.ask(3);
     const [payload] = bench.proposed;
@@ -95,7 +95,7 @@ describe('a raise', () => {
     expect(bench.take()).toEqual(['1 at 3']);
   });
 
-  test('one at a time', () => {
+  test('is rejected while another is pending', () => {
     const bench = new Bench();
     bench.ask(2);
     bench.ask(3);
@@ -108,7 +108,7 @@ describe('a raise', () => {
     expect(bench.proposed).toHaveLength(2);
   });
 
-  test('that lost its place, or its leader, says so', () => {
+  test('fails when its entry is overwritten or leadership is lost', () => {
     const bench = new Bench();
     bench.ask(2);
     bench.raise.applied(40, 8);
@@ -120,7 +120,7 @@ describe('a raise', () => {
     expect(bench.take()).toEqual([expect.stringMatching(/^NOT_LEADER unknown: .*kvorum status/)]);
   });
 
-  test('to the level that it is at is done: its answer may have been lost', () => {
+  test('to the current level succeeds, since it may be a retry', () => {
     const bench = new Bench();
     bench.state.formatLevel = 2;
     bench.ask(2);
@@ -128,7 +128,7 @@ describe('a raise', () => {
     expect(bench.proposed).toEqual([]);
   });
 
-  test('is told on every member, once, when the level of its state changes', () => {
+  test('is reported once on every member when its level changes', () => {
     const bench = new Bench();
     bench.raft.role = 'follower';
     bench.raise.applied(39, 7);
@@ -168,7 +168,7 @@ describe('a raise', () => {
     ],
     ['that the log cannot take', /^OVERLOADED none/, (bench) => (bench.isFull = true), 2],
   ];
-  test.each(refused)('is refused %s', (_name, words, prepare, level) => {
+  test.each(refused)('is rejected %s', (_name, words, prepare, level) => {
     const bench = new Bench();
     prepare(bench);
     bench.ask(level);
@@ -178,13 +178,13 @@ describe('a raise', () => {
     expect(bench.events).toEqual([
       { kind: 'formatRaiseRefused', level, code, reason: expect.stringMatching(/./) },
     ]);
-    // Nothing is left of it.
+    // Nothing is left pending.
     bench.raise.applied(40, 7);
     expect(bench.take()).toEqual([]);
   });
 });
 
-test('the level of a state is no lower than its formation, also before that is applied', () => {
+test('the level of a state is at least the bootstrap level, even before that entry is applied', () => {
   expect(levelOfState({ formatLevel: 2 }, { formatLevel: 1 })).toBe(2);
   expect(levelOfState({ formatLevel: 2 }, { formatLevel: 3 })).toBe(3);
   expect(levelOfState({ formatLevel: 2 }, undefined)).toBe(2);
@@ -204,7 +204,7 @@ describe('a command of a higher level', () => {
     entries: entriesOf(level),
   });
 
-  test('is refused at the door, and the words name the command that raises the level', () => {
+  test('is rejected before it is proposed, with a message that names kvorum upgrade', () => {
     const given = command(put('k', 'v'), 1);
     if (given.kind !== 'client') return expect.unreachable();
     expect(refuseByLevel(given, 2, true, ahead)).toBeUndefined();
@@ -217,7 +217,7 @@ describe('a command of a higher level', () => {
     );
   });
 
-  test('is asked for again by a leader that does not know the newest level yet', () => {
+  test('gets a retryable error from a leader that has not confirmed the level yet', () => {
     const given = command(put('k', 'v'), 1);
     if (given.kind !== 'client') return expect.unreachable();
     const error = refuseByLevel(given, 1, false, ahead);
@@ -263,16 +263,16 @@ describe('a command of a higher level', () => {
     expect(levels).toEqual([2]);
   });
 
-  test('in an entry that arrives is FORMAT; of the same level as before it is taken', () => {
+  test('gives FORMAT in an incoming entry, while the previous level is accepted', () => {
     expect(() => checkPayloads(appendOf(2), older)).toThrow(expect.objectContaining({ code: 'FORMAT' }));
     expect(() => checkPayloads(appendOf(2), older)).toThrow(/^entry 2 from n2: /);
     checkPayloads(appendOf(2), ahead);
     checkPayloads(appendOf(1), older);
-    // It names a level that its command does not belong to yet.
+    // The entry states a level below that of its command.
     expect(() => checkPayloads(appendOf(1), ahead)).toThrow(expect.objectContaining({ code: 'PROTOCOL' }));
   });
 
-  test('in the own log is FORMAT', () => {
+  test('gives FORMAT in the local log', () => {
     checkLogLevels(entriesOf(1), older);
     checkLogLevels(entriesOf(2), ahead);
     expect(() => checkLogLevels(entriesOf(2), older)).toThrow(expect.objectContaining({ code: 'FORMAT' }));

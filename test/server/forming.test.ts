@@ -69,7 +69,7 @@ function forming(nodeId: string): FirstStart {
 }
 
 describe('first start', () => {
-  test('the smallest id forms only after every member said that it is empty', () => {
+  test('the smallest id bootstraps only after every member has reported that it is empty', () => {
     const first = forming('n1');
     expect(first.begin().kind).toBe('wait');
     expect(first.heard(hello('n2')).kind).toBe('wait');
@@ -78,14 +78,14 @@ describe('first start', () => {
     expect(first.heard(hello('n3'))).toEqual(joined);
   });
 
-  test('a member wiped before the forming takes part with its newest instance', () => {
+  test('a member wiped before bootstrap takes part with its newest instance', () => {
     const first = forming('n1');
     first.heard(hello('n2', { instanceId: 'a'.repeat(32) }));
     first.heard(hello('n2'));
     expect(first.heard(hello('n3'))).toEqual(joined);
   });
 
-  test('the state begins with the lowest level that all of them know', () => {
+  test('the cluster starts at the highest level that all members support', () => {
     const first = new FirstStart({
       own: { ...own('n1'), formatLevelMax: 5 },
       view: viewOf('n1'),
@@ -93,7 +93,7 @@ describe('first start', () => {
       drawSecret: () => secret,
     });
     first.heard(hello('n2', { formatLevelMax: 2 }));
-    // The process that answered last counts, here an upgraded one.
+    // The process that responded last counts, here an upgraded one.
     first.heard(hello('n2', { formatLevelMax: 4 }));
     const step = first.heard(hello('n3', { formatLevelMax: 3 }));
     expect(step).toMatchObject({ kind: 'join', membership: { formation: { formatLevel: 3 } } });
@@ -111,27 +111,27 @@ describe('first start', () => {
     }
   });
 
-  test('who knows no level at all is not heard of', () => {
+  test('a node that supports no level is ignored', () => {
     const refusal = refusePeer(own('n1'), undefined, hello('n2', { formatLevelMax: 0 }));
     expect(refusal).toMatchObject({ code: 'FORMAT' });
     expect(refusal?.message).toContain('node n2 supports format levels up to 0');
     expect(refusePeer(own('n1'), undefined, hello('n2', { formatLevelMax: 1 }))).toBeUndefined();
   });
 
-  test('no other id ever forms', () => {
+  test('no other id ever bootstraps', () => {
     const second = forming('n2');
     expect(second.heard(hello('n1')).kind).toBe('wait');
     expect(second.heard(hello('n3')).kind).toBe('wait');
   });
 
-  test('everyone joins what a formed node tells', () => {
+  test('every node joins the cluster that a bootstrapped node reports', () => {
     const step = forming('n2').told('n3', frameOf(formation, 1));
     expect(step).toMatchObject({ kind: 'join', membership: { formation } });
     const told = step.kind === 'join' ? step.membership.secret : expect.unreachable();
     expect(told.forRecord()).toBe(secret.forRecord());
   });
 
-  test('an emptied member stops instead of voting under its old identity', () => {
+  test('a wiped member stops instead of voting under its old identity', () => {
     const emptied = new FirstStart({
       own: { ...own('n2'), instanceId: 'b'.repeat(32) },
       view: viewOf('n2'),
@@ -143,7 +143,7 @@ describe('first start', () => {
     expect(step.kind === 'stop' && step.error.message).toMatch(/n2 was a member with other data/);
   });
 
-  test('who is gone again is not counted: it may be part of a cluster when it comes back', () => {
+  test('a node that disconnects is not counted, since it may return as part of a cluster', () => {
     const first = forming('n1');
     first.heard(hello('n2'));
     first.gone('n2');
@@ -152,7 +152,7 @@ describe('first start', () => {
     expect(first.heard(hello('n2'))).toEqual(joined);
   });
 
-  test('what turns an empty node away stops it only for what it is itself', () => {
+  test('a rejection stops an empty node only if it concerns that node itself', () => {
     const of = (code: PeerRefusal['code']): PeerRefusal => ({ kind: 'refusal', code, message: code });
     expect(turnedAwayFor(of('otherData'))).toMatchObject({ code: 'IDENTITY', message: 'otherData' });
     expect(turnedAwayFor(of('noMember'))).toMatchObject({ code: 'IDENTITY' });
@@ -160,7 +160,7 @@ describe('first start', () => {
       expect(turnedAwayFor(of(code))).toBeUndefined();
   });
 
-  test('a cluster of one forms by itself', () => {
+  test('a single-node cluster bootstraps alone', () => {
     const alone = new FirstStart({
       own: { ...own('n1'), memberIds: ['n1'] },
       view: new ClusterView('n1', [{ nodeId: 'n1', address: 'n1:1' }]),
@@ -172,7 +172,7 @@ describe('first start', () => {
 });
 
 describe('format levels', () => {
-  test('a peer below the level of the store is refused with who, which levels and what to do', () => {
+  test('a peer below the level of the store is rejected with its id, both levels and advice', () => {
     expect(refuseLevel(own('n1'), 1, hello('n2'))).toBeUndefined();
     const refusal = refuseLevel({ ...own('n1'), formatLevelMax: 3 }, 3, hello('n2', { formatLevelMax: 2 }));
     expect(refusal).toEqual({
@@ -183,7 +183,7 @@ describe('format levels', () => {
     });
   });
 
-  test('a node is outdated by a peer whose store is above its own software', () => {
+  test('a node is outdated if the store of a peer is above the level it supports', () => {
     expect(outdatedBy(own('n1'), { nodeId: 'n2', formatLevel: 1 })).toBeUndefined();
     const error = outdatedBy(own('n1'), { nodeId: 'n2', formatLevel: 2 });
     expect(error).toMatchObject({ code: 'FORMAT', details: { formatLevel: 2, formatLevelMax: 1 } });
@@ -227,25 +227,25 @@ describe('identity', () => {
       'IDENTITY',
       /differ/,
     ],
-  ] as const)('refuses %s', (_name, known, greeting, code, words) => {
+  ] as const)('rejects %s', (_name, known, greeting, code, words) => {
     const refusal = refusePeer(own('n1'), known, greeting);
     expect(refusal?.code).toBe(code);
     expect(refusal?.message).toMatch(words);
-    // Anybody may ask for it.
+    // The rejection is sent without authentication.
     for (const { instanceId } of formation.members) expect(refusal?.message).not.toContain(instanceId);
     expect(refusal?.message).not.toContain(formation.clusterId);
   });
 
-  test('accepts a member, formed or still unformed, with the right data', () => {
+  test('accepts a member with the right data, before or after bootstrap', () => {
     expect(refusePeer(own('n1'), formation, hello('n2', formed))).toBeUndefined();
     expect(refusePeer(own('n1'), formation, hello('n2'))).toBeUndefined();
-    // It may have joined later, which is for it to prove.
+    // It may have joined later, which it must prove.
     expect(refusePeer(own('n1'), formation, hello('n9', formed))).toBeUndefined();
     expect(refusePeer(own('n1'), undefined, hello('n2'))).toBeUndefined();
     expect(refusePeer(own('n1'), undefined, hello('n2', formed))).toBeUndefined();
   });
 
-  test('of a restored cluster only who began it turns away for good whom it may be about to take in', () => {
+  test('in a restored cluster, only the restoring node permanently rejects a node that may be about to join', () => {
     const restored = { ...formation, members: formation.members.slice(0, 1), earlierIds: ['b'.repeat(32)] };
     const judge = (asked: string, view: ClusterView): string | undefined => {
       view.follow(view.firstConfiguration(restored, undefined), 0);
@@ -260,7 +260,7 @@ describe('identity', () => {
     expect(judge('n9', viewOf('n2'))).toBe('stops');
   });
 
-  test('a node left out of the formation says so', () => {
+  test('a node that the bootstrap left out reports that', () => {
     const told = { nodeId: 'n2', formatLevel: 1 };
     const left = refuseFormation({ ...own('n1'), nodeId: 'n4' }, formation, told);
     expect(left?.message).toMatch(/bootstrapped without node n4/);

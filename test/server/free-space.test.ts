@@ -1,4 +1,4 @@
-// The spare segments of the log in the account of a node's disk.
+// How the log's spare segments count in a node's free space.
 
 import { expect, test } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
@@ -14,28 +14,31 @@ test.each([
   { free: 7, spares: 3, isScarce: true, isLow: false },
   { free: 1, spares: 3, isScarce: true, isLow: false },
   { free: 1, spares: 2, isScarce: true, isLow: true },
-])('spares count as free, and go long before the disk is low: %j', ({ free, spares, isScarce, isLow }) => {
-  const told: boolean[] = [];
-  const env = {
-    clock: { nowMs: () => 0 },
-    disk: {
-      freeBytes: (done: (error: undefined, bytes: number) => void) => done(undefined, free * segmentBytes),
-    },
-    report: () => undefined,
-  };
-  const wal = {
-    isOverQuota: false,
-    logBytes: 0,
-    spareBytes: spares * segmentBytes,
-    noteRoom: (scarce: boolean) => void told.push(scarce),
-  };
-  const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
-  space.check();
-  expect(told).toEqual([isScarce]);
-  expect(space.claimHandOver()).toBe(isLow);
-});
+])(
+  'spares count as free, and are removed long before the disk is low: %j',
+  ({ free, spares, isScarce, isLow }) => {
+    const told: boolean[] = [];
+    const env = {
+      clock: { nowMs: () => 0 },
+      disk: {
+        freeBytes: (done: (error: undefined, bytes: number) => void) => done(undefined, free * segmentBytes),
+      },
+      report: () => undefined,
+    };
+    const wal = {
+      isOverQuota: false,
+      logBytes: 0,
+      spareBytes: spares * segmentBytes,
+      noteRoom: (scarce: boolean) => void told.push(scarce),
+    };
+    const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
+    space.check();
+    expect(told).toEqual([isScarce]);
+    expect(space.claimHandOver()).toBe(isLow);
+  },
+);
 
-test('the log keeps as many spares as a cut takes, and one more', () => {
+test('the log keeps as many spares as a truncation frees, plus one', () => {
   expect(spareSegmentsMaxOf(defaultNodeConfig)).toBe(3);
   const wal = { ...defaultNodeConfig.wal, segmentBytes: 16 * mebibyte };
   expect(spareSegmentsMaxOf({ ...defaultNodeConfig, wal })).toBe(9);

@@ -1,4 +1,4 @@
-// Members that compare their state hashes over a network of the test: who says what, who stops, who does not.
+// State hash comparison over a fake network: what members send, and which of them stop.
 
 import { describe, expect, it } from 'vitest';
 import {
@@ -12,10 +12,10 @@ interface Member {
   readonly comparison: HashComparison;
   applied: number;
   formatLevel: number;
-  /** From this index on its hash is another one than that of the others. */
+  /** From this index on, its hash differs from the others'. */
   wrongFrom: number;
   wrongAs: string;
-  /** From this index on its entries are of another term. */
+  /** From this index on, its entries have a different term. */
   ownTermFrom: number;
   isUp: boolean;
   readonly alarms: number[];
@@ -40,7 +40,7 @@ class Stage {
     return member;
   }
 
-  /** Everybody applies through `index`, a round is opened, and all that is sent arrives. */
+  /** Applies through `index` on the given members, opens a round, and delivers all messages. */
   round(index: number, appliedBy: readonly string[] = [...this.members.keys()]): void {
     for (const nodeId of appliedBy) this.apply(nodeId, index);
     this.nowMs += 1_000;
@@ -94,8 +94,8 @@ class Stage {
   }
 }
 
-describe('members that hold the same', () => {
-  it('say so once for each index, and nothing while nothing is applied', () => {
+describe('members with the same state', () => {
+  it('send their hash once per index, and nothing while idle', () => {
     const stage = new Stage();
     stage.round(10);
     stage.nowMs += 1_000;
@@ -105,7 +105,7 @@ describe('members that hold the same', () => {
     for (const { alarms, agreed } of stage.members.values()) expect([alarms, agreed]).toEqual([[], []]);
   });
 
-  it('answer once they have applied as much, and never with the hash of another index', () => {
+  it('respond once they have applied the index, and never with the hash of another index', () => {
     const stage = new Stage();
     stage.round(10, ['n1', 'n2']);
     stage.apply('n3', 9);
@@ -119,7 +119,7 @@ describe('members that hold the same', () => {
     for (const { alarms } of stage.members.values()) expect(alarms).toEqual([]);
   });
 
-  it('say nothing of what is not kept any more, and are asked again at the next index', () => {
+  it('send nothing for a hash that is no longer kept, and respond at the next index', () => {
     const stage = new Stage();
     stage.round(10, ['n1', 'n2']);
     stage.apply('n3', 5_000);
@@ -129,8 +129,8 @@ describe('members that hold the same', () => {
   });
 });
 
-describe('one that differs from a majority', () => {
-  it.each(['n2', 'n1'])('%s stops, all have the alarm, the others go on', (wrong) => {
+describe('a member that differs from a majority', () => {
+  it.each(['n2', 'n1'])('%s stops, all raise the alarm, and the others continue', (wrong) => {
     const stage = new Stage();
     stage.member(wrong).wrongFrom = 20;
     stage.round(10);
@@ -141,7 +141,7 @@ describe('one that differs from a majority', () => {
     for (const { alarms } of stage.members.values()) expect(alarms).toEqual([25]);
   });
 
-  it('is over for the others once it holds the same as they do at a later index', () => {
+  it('clears the alarm once it agrees with the others at a later index', () => {
     const stage = new Stage();
     stage.member('n3').wrongFrom = 20;
     stage.round(25);
@@ -150,7 +150,7 @@ describe('one that differs from a majority', () => {
     expect(stage.member('n1').comparison.difference?.index).toBe(25);
     for (const nodeId of ['n1', 'n2']) {
       stage.member(nodeId).comparison.peerUp('n3');
-      // Its next process, with the state of the others.
+      // Its next process, with the same state as the others.
       const report = { index: 30, term: 1, formatLevel: 1, hash: 'hash30' };
       stage.member(nodeId).comparison.receive('n3', { kind: 'stateHash', ...report, asks: false });
       expect(stage.member(nodeId).agreed).toEqual([30]);
@@ -158,7 +158,7 @@ describe('one that differs from a majority', () => {
     }
   });
 
-  it('is asked when it comes back, although nothing was applied since', () => {
+  it('is checked when it reconnects, even if nothing was applied since', () => {
     const stage = new Stage();
     stage.round(10);
     stage.member('n3').wrongFrom = 5;
@@ -170,7 +170,7 @@ describe('one that differs from a majority', () => {
 });
 
 describe('without a majority', () => {
-  it('two against two is an alarm everywhere, and nobody stops', () => {
+  it('two against two raises the alarm everywhere, and no member stops', () => {
     const stage = new Stage(4);
     stage.member('n3').wrongFrom = 5;
     stage.member('n4').wrongFrom = 5;
@@ -180,7 +180,7 @@ describe('without a majority', () => {
     for (const { alarms } of stage.members.values()) expect(alarms).toEqual([10, 11]);
   });
 
-  it('one against one heard of three is an alarm, until the third decides', () => {
+  it('one against one of three raises the alarm until the third decides', () => {
     const stage = new Stage();
     stage.member('n1').wrongFrom = 5;
     stage.member('n3').isUp = false;
@@ -201,7 +201,7 @@ it('hashes of another format level are not compared', () => {
   for (const { alarms } of stage.members.values()) expect(alarms).toEqual([]);
 });
 
-it('a state after another entry is another history, and nobody takes it for a wrong one', () => {
+it('a state after a different entry is a different history, not a wrong state', () => {
   const stage = new Stage();
   stage.member('n3').wrongFrom = 5;
   stage.member('n3').ownTermFrom = 5;

@@ -1,5 +1,5 @@
-// What a request costs is known before it is begun: bytes of values are charged before they are read, and
-// long reads work in pieces that let others in between. Measured in what is counted, never in time.
+// Heavy reads are charged for their bytes before reading, and long ones run in pieces that yield to others.
+// Costs are measured by counters, never by time.
 
 import { describe, expect, test } from 'vitest';
 import type { ClientCommand, Command } from '../../src/kv/commands.js';
@@ -33,7 +33,7 @@ function conflictingWrite(caller: FakeCaller, requestId: number) {
 describe('conflicts on a large value', () => {
   const conflict = { code: 'CONFLICT', revision: 1, count: 0 } as const;
 
-  test('read nothing that their connection has no room for', () => {
+  test('read nothing while their send buffer is full', () => {
     const world = new HeavyWorld();
     world.apply(bigPut(1, 'big', mebibyte));
     const caller = new FakeCaller();
@@ -42,7 +42,7 @@ describe('conflicts on a large value', () => {
     world.turns(10);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.answers).toEqual([]);
-    // Who does not read in time is told so, may ask again, and nothing was read for it.
+    // A client that does not read in time gets a retryable error, and nothing was read for it.
     world.time.run(5_100);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.answers.length).toBe(32_000);
@@ -50,7 +50,7 @@ describe('conflicts on a large value', () => {
     expect(world.machine.keptGroups).toBe(0);
   });
 
-  test('are refused together without an error, and its stack, for each', () => {
+  test('are rejected together without creating an error for each', () => {
     const world = new HeavyWorld();
     const errors: unknown[] = [];
     const slow = new FakeCaller();
@@ -69,7 +69,7 @@ describe('conflicts on a large value', () => {
     expect([...new Set(errors)]).toMatchObject([{ code: 'ABORTED' }, { code: 'OVERLOADED' }]);
   });
 
-  test('are answered with it, a few at a time, while there is room', () => {
+  test('return the value, a few at a time, while the send buffer has space', () => {
     const world = new HeavyWorld();
     world.apply(bigPut(1, 'big', mebibyte));
     world.apply(bigPut(2, 'big', 10));
@@ -82,12 +82,12 @@ describe('conflicts on a large value', () => {
     }
     for (const [at, answer] of caller.answers.entries()) {
       expect(answer).toMatchObject({ kind: 'written', requestId: at + 1, code: 'CONFLICT' });
-      // As it was when the condition was judged.
+      // The value at the time the condition was evaluated.
       expect(answer.kind === 'written' && answer.current?.value.length).toBe(mebibyte);
     }
   });
 
-  test('of small ones are answered at once, up to what one turn may read', () => {
+  test('get an immediate response if the value is small, up to the budget of one tick', () => {
     const world = new HeavyWorld();
     world.apply(bigPut(1, 'big', 16_384));
     const caller = new FakeCaller();
@@ -99,7 +99,7 @@ describe('conflicts on a large value', () => {
 });
 
 describe('reads of large values', () => {
-  test('wait for room in their connection, and others pass them', () => {
+  test('wait for space in their send buffer, while others overtake them', () => {
     const world = new HeavyWorld();
     world.apply(bigPut(1, 'big', mebibyte), command(put('small', 'v'), 2));
     const [slow, quick] = [new FakeCaller(), new FakeCaller()];
@@ -128,7 +128,7 @@ describe('reads of large values', () => {
     return answer?.kind === 'got' ? answer.record?.value.length : (answer as ErrorAnswer).code;
   }
 
-  test('come from the cache the next time, at revisions that had them', () => {
+  test('are served from the cache the next time, at revisions that had the value', () => {
     const world = new HeavyWorld(cacheBytesMax);
     world.apply(bigPut(1, 'big', 100_000));
     world.apply(bigPut(2, 'big', mebibyte));
@@ -139,7 +139,7 @@ describe('reads of large values', () => {
     expect([lengthOf(world), lengthOf(world, 2), lengthOf(world)]).toEqual([200_000, mebibyte, 200_000]);
   });
 
-  test('are not kept when their key was written while they were read', () => {
+  test('are not cached if their key was written during the read', () => {
     for (let turns = 1; turns < 6; turns++) {
       const world = new HeavyWorld(cacheBytesMax);
       world.apply(bigPut(1, 'big', mebibyte));
@@ -157,12 +157,12 @@ describe('reads of large values', () => {
   test.each([
     ['that the cache has', (id: number) => get(id, 'big')],
     ['and of all leases', (id: number): LeasesRequest => ({ ...get(id, ''), ...allLeases })],
-  ])('%s do not go on once their connection is full', (_name, requestOf) => {
+  ])('%s stop once their send buffer is full', (_name, requestOf) => {
     const world = new HeavyWorld(cacheBytesMax);
     world.apply(bigPut(1, 'big', mebibyte));
     lengthOf(world);
     const caller = new FakeCaller();
-    // As a connection does, it knows of answers only when their turn is over.
+    // Like a real connection, it counts responses only at the end of their tick.
     const answer = caller.answer.bind(caller);
     caller.answer = (frame) => {
       answer(frame);
@@ -188,14 +188,14 @@ describe('a read at an old revision', () => {
     return world;
   }
 
-  test('reads in pieces of bounded bytes, holds no layer between them, and finds what was there', () => {
+  test('reads in bounded pieces, pins no memtable between them, and returns the old values', () => {
     const world = history();
     const caller = new FakeCaller();
     world.requests.receive(caller, count(1, keys));
     let turns = 0;
     for (; caller.answers.length === 0; turns++) {
       world.turn();
-      // Applied meanwhile: its layer goes when it is written, whatever reads are under way.
+      // Applied meanwhile: its memtable is freed once flushed, despite reads in progress.
       world.apply(command(put('other', 'v'), 1_000 + turns));
       expect(world.machine.keptGroups).toBe(0);
     }
@@ -204,7 +204,7 @@ describe('a read at an old revision', () => {
     expect(caller.answers).toEqual([{ kind: 'counted', requestId: 1, revision: keys, count: keys }]);
   });
 
-  test('reads no more at once with others than one or two would alone', () => {
+  test('shares a byte budget with concurrent reads', () => {
     const world = history();
     const callers = Array.from({ length: 8 }, () => new FakeCaller());
     for (const caller of callers) {
@@ -225,7 +225,7 @@ describe('a read at an old revision', () => {
     }
   });
 
-  test('is given up between two pieces when nobody waits for it, or its time is over', () => {
+  test('is aborted between two pieces when it is cancelled or times out', () => {
     for (const end of [
       (_world: HeavyWorld, caller: FakeCaller): void => void (caller.isGone = true),
       (_world: HeavyWorld, caller: FakeCaller): void => void caller.cancelled.add(1),
@@ -245,7 +245,7 @@ describe('a read at an old revision', () => {
     }
   });
 
-  test('takes turns: others are not behind more than a slice of it', () => {
+  test('delays other reads by at most one slice', () => {
     const world = history();
     const [heavy, light] = [new FakeCaller(), new FakeCaller()];
     for (let id = 1; id <= 100; id++) world.requests.receive(heavy, count(id, keys));
@@ -257,7 +257,7 @@ describe('a read at an old revision', () => {
     expect(light.answers.map(({ kind, requestId }) => [kind, requestId])).toContainEqual(['counted', 2]);
   });
 
-  test('of one key that was written very often is done in steps, with the value of then', () => {
+  test('of a frequently written key runs in steps and returns the old value', () => {
     const world = new HeavyWorld();
     for (let round = 1; round <= 500; round++) world.apply(command(put('hot', `v${round}`), round));
     const caller = new FakeCaller();

@@ -1,5 +1,5 @@
-// Requests and reads of a node over a real state machine, whose store counts what is read from it. Time
-// stands unless the test moves it; turns and pieces of work happen when the test lets them.
+// A node's request and read path over a real state machine, whose store counts what is read. The test
+// controls time, ticks and store operations.
 
 import { commandLevels } from '../../src/kv/format-level.js';
 import type { OrderedStore } from '../../src/kv/store.js';
@@ -16,7 +16,7 @@ import { VirtualTime } from './snapshot-world.js';
 
 export class CountingStore extends FakeStore {
   bytesRead = 0;
-  /** Of one fetch of many keys. */
+  /** The largest single multi-key fetch. */
   bytesAtOnceMax = 0;
   fetches = 0;
 
@@ -102,7 +102,7 @@ export class HeavyWorld {
     this.store.bytesRead = 0;
   }
 
-  /** One turn: what is due, what the store was asked for, and the end of the turn. */
+  /** Runs one tick: due timers, pending store operations, and the flush. */
   turn(): void {
     this.time.run(0);
     this.store.drain();

@@ -38,7 +38,7 @@ class World {
     return [...this.bench.store.records.keys()].filter((key) => key.startsWith('V/')).length;
   }
 
-  /** Applies the operations and starts their group. */
+  /** Applies the operations and starts their flush. */
   apply(...operations: (ClientOperation | 'compact')[]): void {
     for (const operation of operations) {
       const { revision } = this.bench.machine;
@@ -61,7 +61,7 @@ class World {
     this.settle();
   }
 
-  /** All records of a prefix, in pages of 300; or the error. */
+  /** All records of a prefix, read in pages of 300, or the error. */
   read(view: StoreView, prefix: string): StoreRecord[] | Error {
     const all: StoreRecord[] = [];
     let failure: Error | undefined;
@@ -112,7 +112,7 @@ describe('a view', () => {
     for (let at = 0; at < leased.length; at += 100) world.bench.runAll(leased.slice(at, at + 100));
     world.apply();
     const view = world.writer.openView(tablePrefixes(tableKinds));
-    // The batch in progress is written and completes. The next group is due while the view is being captured.
+    // The batch in progress is written and completes. The next flush is due while the view is being captured.
     world.bench.store.step();
     world.bench.store.step();
     const expected = [...world.bench.store.records].sort(([a], [b]) => (a < b ? -1 : 1));

@@ -1,4 +1,4 @@
-// How much of history the leader keeps: by age and by number, and less of a store that is mostly history.
+// How much history the leader keeps: by age, by revision count, and less if the store is mostly history.
 
 import { expect, it } from 'vitest';
 import { revisionToCompact } from '../../src/server/replica/history-retention.js';
@@ -7,7 +7,7 @@ import { MomentTable } from '../../src/kv/tables/moments.js';
 const hour = 3_600_000;
 const mebibyte = 1_048_576;
 
-/** A revision each second, each of which makes so many bytes superfluous. */
+/** One revision per second, each of which supersedes `bytes` bytes. */
 function stateOf(revision: number, bytes: number, compactedRevision = 0) {
   const moments = new MomentTable();
   for (let at = 0; at < revision; at++) moments.note(at, at * 1_000, at * 1_000, at * bytes);
@@ -45,6 +45,6 @@ it('keeps a minute of a large store that is mostly history', () => {
   const state = stateOf(400, mebibyte);
   expect(revisionToCompact(state, settings, 400_000, () => 900 * mebibyte)).toBeUndefined();
   expect(revisionToCompact(state, settings, 400_000, () => 600 * mebibyte)).toBe(340);
-  // What is left of it is not much.
+  // Little history remains.
   expect(revisionToCompact(stateOf(420, mebibyte, 340), settings, 420_000, small)).toBeUndefined();
 });

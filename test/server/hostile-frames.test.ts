@@ -1,5 +1,5 @@
-// Thousands of frames of each kind in one message: what they cost the node is bounded, whatever the kind, and
-// another client is answered meanwhile. A new kind of frame does not compile until it has a line here.
+// Thousands of frames of each kind in one message: their cost is bounded, and another client is served
+// meanwhile. A new frame kind does not compile until it is listed here.
 
 import { describe, expect, test } from 'vitest';
 import type { ClientCommand } from '../../src/kv/commands.js';
@@ -27,7 +27,7 @@ const wholeRange = encodeTransaction({
   failure: [],
 });
 
-/** The worst of each kind that is well formed. */
+/** The most expensive well-formed frame of each kind. */
 const frames: { readonly [Kind in ClientFrame['kind']]: (requestId: number) => ClientFrame } = {
   hello: () => clientHello,
   write: (requestId) => ({ kind: 'write', requestId, timeoutMs: 1_000, command: write }),
@@ -83,7 +83,7 @@ const frames: { readonly [Kind in ClientFrame['kind']]: (requestId: number) => C
 const messages = 4;
 const perMessage = 6_000;
 
-/** A node with one large value that was written again, one small one, and a hostile and a plain client. */
+/** A node with one overwritten large value, one small value, and a hostile and a normal client. */
 function world() {
   const node = new HeavyWorld();
   const value = new Uint8Array(mebibyte);
@@ -96,7 +96,7 @@ function world() {
   );
   door.connect(1);
   door.connect(2);
-  // Nothing of what the hostile one is sent leaves: it does not read.
+  // The hostile client does not read, so its send buffer never drains.
   door.stuck.add(1);
   const turn = (): void => {
     door.runDeferred();
@@ -122,9 +122,9 @@ describe('thousands of frames in one message', () => {
         turn();
       }
       for (let more = 0; more < 100; more++) turn();
-      // What the connection holds of answers is bounded too: a few large ones, and small ones for the rest.
+      // Buffered responses are bounded too: a few large ones, and small ones for the rest.
       expect(door.buffered.get(1) ?? 0).toBeLessThan(8 * mebibyte);
-      // Four at once, each with three newer versions on its way; a count brings nothing, and goes on in
+      // Four run at once, each passing three newer versions. A count returns no values, so it continues in
       // pieces.
       const isLong = kind === 'count';
       if (!isLong) expect(node.store.bytesRead - bytesRead).toBeLessThan(20 * mebibyte);

@@ -1,5 +1,5 @@
-// What clients say is handled in slices: whoever sends tens of thousands of requests at once holds up nobody
-// else, keeps his order, and has the rest wait with him.
+// Client frames are handled in slices. A client that sends tens of thousands of requests at once delays no
+// others, keeps its order, and gets backpressure.
 
 import { describe, expect, test } from 'vitest';
 import { turnFramesMax } from '../../src/server/front/intake.js';
@@ -16,13 +16,13 @@ function statuses(count: number, from = 0): ClientFrame[] {
   }));
 }
 
-/** A world whose loop is the test's: `step` is what happens between two looks at the network. */
+/** A world whose event loop the test drives. `step` is the work between two network polls. */
 class SlicedWorld extends ClientsWorld {
   constructor() {
     super({ requestsMax: 1_000_000 });
   }
 
-  /** Requests handled in one turn of the loop. */
+  /** Runs one tick and returns the number of requests handled. */
   step(): number {
     const before = this.requests.length;
     this.runDeferred();
@@ -36,7 +36,7 @@ class SlicedWorld extends ClientsWorld {
 }
 
 describe('a message of very many requests', () => {
-  test('is handled in slices, in order, and others pass it', () => {
+  test('is handled in slices and in order, while other connections overtake it', () => {
     const world = new SlicedWorld();
     for (const link of [1, 2]) world.connect(link);
     world.say(1, ...statuses(bombFrames));
@@ -54,7 +54,7 @@ describe('a message of very many requests', () => {
     expect(world.requests.map(({ frame }) => frame.requestId)).toEqual([...Array(bombFrames).keys()]);
   });
 
-  test('keeps what follows it waiting: in order, and with the sender once it is much', () => {
+  test('queues later messages in order, and pauses the connection when the queue is long', () => {
     const world = new SlicedWorld();
     world.connect(1);
     world.say(1, ...statuses(bombFrames));
@@ -68,10 +68,10 @@ describe('a message of very many requests', () => {
     expect(world.requests).toHaveLength(bombFrames + 11);
   });
 
-  test('ends with its connection, whoever closes it', () => {
+  test('is dropped when its connection closes, from either side', () => {
     for (const close of [
       (world: SlicedWorld): void => world.clients.closed(1),
-      // A second hello is against the protocol, and is read after the others.
+      // A second hello violates the protocol, and is read after the other frames.
       (): void => undefined,
     ]) {
       const world = new SlicedWorld();
@@ -90,7 +90,7 @@ describe('a message of very many requests', () => {
       close(world);
       for (let turn = 0; turn < 50; turn++) world.step();
       expect(world.requests.length).toBeLessThanOrEqual(length);
-      // Nothing of it is left over to count against others.
+      // Nothing of it is left to count against other connections.
       for (let again = 0; again < 40; again++) {
         world.say(2, ...statuses(2_000, 100_000));
         while (world.step() > 0);
@@ -99,18 +99,18 @@ describe('a message of very many requests', () => {
     }
   });
 
-  test('from many connections: each gets its turn, and whoever sent little is not behind them', () => {
+  test('from many connections is served round-robin, and small messages do not wait for it', () => {
     const world = new SlicedWorld();
     const links = Array.from({ length: 40 }, (_, at) => at + 1);
     for (const link of links) world.connect(link);
     for (const link of links) world.say(link, ...statuses(2_000, link * 10_000));
-    // A small one, when this turn has no room any more.
+    // A small message, after this tick's budget is spent.
     world.connect(99);
     world.say(99, ...statuses(1, 7));
     world.step();
     world.step();
     expect(world.requestsOf(7, 7)).toEqual([7]);
-    // Some turns go by with unpacking.
+    // Decoding takes a few ticks.
     for (let steps = 0; world.requests.length < 40 * 2_000 + 1; steps++) {
       expect(steps).toBeLessThan(200);
       expect(world.step()).toBeLessThanOrEqual(turnFramesMax);
@@ -121,7 +121,7 @@ describe('a message of very many requests', () => {
     }
   });
 
-  test('is done although others say little without end', () => {
+  test('finishes despite an endless flow of small messages', () => {
     const world = new SlicedWorld();
     const busy = Array.from({ length: 20 }, (_, at) => at + 1);
     for (const link of [...busy, 99]) world.connect(link);

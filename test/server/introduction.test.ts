@@ -1,4 +1,4 @@
-// What a joining node and the leader prove to each other.
+// Mutual authentication of a joining node and the leader.
 
 import { expect, test } from 'vitest';
 import { joinCluster, readOwnFolder } from '../../src/server/life/own-folder.js';
@@ -39,18 +39,18 @@ function introduced(): { introduction: Introduction; key: Uint8Array } {
   };
 }
 
-test('who has the token is let in, and gets what makes it a member', () => {
+test('a node with the token is admitted and receives the cluster record and secret', () => {
   const { introduction, key } = introduced();
   expect(isProved(introduction.request, key)).toBe(true);
   const answer = sealFor(introduction.request, key, entropy)(membership);
   const got = introduction.open(answer);
   expect({ ...got, secret: got.secret.forRecord() }).toEqual({ ...membership, secret: secret.forRecord() });
-  // Nothing of it travels in the open.
+  // The secret is never sent in plain text.
   expect(Buffer.from(answer.sealed).includes(Buffer.from(secret.forMember()))).toBe(false);
   expect(Buffer.from(answer.sealed).includes(Buffer.from('n1:1'))).toBe(false);
 });
 
-test('who changes what is said, or has another secret, proves nothing', () => {
+test('a modified message or a different secret fails authentication', () => {
   const { introduction, key } = introduced();
   const { request } = introduction;
   for (const change of [{ name: 'n3' }, { address: 'x:1' }, { isLearner: true }, { replaces: 'n1' }]) {
@@ -69,7 +69,7 @@ test('who changes what is said, or has another secret, proves nothing', () => {
   expect(() => introduction.open(weak)).toThrow(/unusable public key/);
 });
 
-test('a token that was copied in part is told from one that is not known', () => {
+test('a truncated token is distinguished from an unknown one', () => {
   const token = makeToken(secret, clock, entropy, 1);
   for (const text of ['', token.slice(0, -1), `${token}x`, token.replace('kvorum', 'quorum')]) {
     expect(() => readToken(text)).toThrow(/the token is malformed or incomplete/);
@@ -77,7 +77,7 @@ test('a token that was copied in part is told from one that is not known', () =>
   expect(readToken(` ${token}\n`).key).toHaveLength(32);
 });
 
-test('a node that has joined is told the id that it got, which need not be its name', async () => {
+test('a joined node learns its assigned id, which may differ from its name', async () => {
   const { disk } = new World(1).options();
   const token = readToken(makeToken(secret, clock, entropy, 60_000));
   const key = tokenKey(secret, token.tokenId, token.expiresMs);
@@ -92,7 +92,7 @@ test('a node that has joined is told the id that it got, which need not be its n
   expect(readOwnFolder(disk)).toMatchObject({ name: 'n2', nodeId: 'n2.01234567' });
 });
 
-test('a node does not join with the log of another life', async () => {
+test('a node does not join with a log from an earlier membership', async () => {
   const { disk } = PairBench.fresh(1).world;
   disk.removeSync('cluster.json');
   const token = readToken(makeToken(secret, clock, entropy, 60_000));

@@ -3,7 +3,7 @@ import { LeaseGuard } from '../../src/server/replica/lease-guard.js';
 
 const windowMs = 1_000;
 
-/** A leader whose lease holds by its monotonic clock for ever. */
+/** A leader whose lease never expires by its monotonic clock. */
 function world(leaderLease = true) {
   const time = { monotonicMs: 50, wallMs: 1_700_000_000_000 };
   const guard = new LeaseGuard({
@@ -19,7 +19,7 @@ function world(leaderLease = true) {
 }
 
 describe('a lease', () => {
-  test('is held as the core says while both clocks go on alike', () => {
+  test('follows the Raft core while both clocks advance equally', () => {
     const { guard, pass } = world();
     expect(guard.isHeld()).toBe(true);
     pass(5_000);
@@ -31,7 +31,7 @@ describe('a lease', () => {
     ['the monotonic clock stood still', 1, 300],
     ['it stood still while nobody looked, for long', 1, 3_600_000],
     ['the wall clock was set back', 1, -5_000],
-  ])('is not held for the longest that one lasts after %s', (_what, monotonicMs, wallMs) => {
+  ])('is suspended for one full lease duration after %s', (_what, monotonicMs, wallMs) => {
     const { guard, pass } = world();
     pass(monotonicMs, wallMs);
     expect(guard.isHeld()).toBe(false);
@@ -41,7 +41,7 @@ describe('a lease', () => {
     expect(guard.isHeld()).toBe(true);
   });
 
-  test('is not held while the clock stands still, however often it is looked at (tikv#964)', () => {
+  test('is not held while the clock is stopped, however often it is checked (tikv#964)', () => {
     const { guard, pass } = world();
     let heldMs = 0;
     for (let ms = 0; ms < 5_000; ms++) {
@@ -51,7 +51,7 @@ describe('a lease', () => {
     expect(heldMs).toBe(windowMs / 25);
   });
 
-  test('is held by clocks that drift apart by a hundredth', () => {
+  test('is held when the clocks drift apart by one percent', () => {
     const { guard, pass } = world();
     for (let beats = 0; beats < 1_000; beats++) {
       pass(100, 101);

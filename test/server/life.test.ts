@@ -1,4 +1,5 @@
-// A node whose store and log are replaced: a stop waits until it is over, a full disk until there is room.
+// The node lifecycle while store and log are replaced: a stop waits for the replacement, and a full disk
+// delays it.
 
 import { describe, expect, it } from 'vitest';
 import type { Done } from '../../src/base/env.js';
@@ -28,7 +29,7 @@ import { command, put } from '../kv/helpers.js';
 import { FakeCaller } from './clients-world.js';
 import { appliedAt, MemoryStores, PairBench } from './pair-world.js';
 
-/** Stores of which the test can hold back lists and openings. */
+/** Stores whose list and open operations the test can delay. */
 class HeldStores extends MemoryStores {
   holdsLists = false;
   holdsOpenings = false;
@@ -46,14 +47,14 @@ class HeldStores extends MemoryStores {
   }
 }
 
-/** Member n1 of three, alone with what the test tells it. */
+/** Member n1 of three, with all input supplied by the test. */
 class Bench {
   readonly pair: PairBench;
   readonly stores: HeldStores;
   readonly sent: SnapshotFrame[] = [];
   readonly failures: Error[] = [];
   readonly life: Life;
-  /** Whom the node is to dial, when it was told last that they may be others. */
+  /** The peers to dial, as of the last membership notification. */
   dialed: readonly Member[] = [];
   settled = 0;
   services: Services | undefined;
@@ -112,7 +113,7 @@ class Bench {
     this.pair.world.run();
   }
 
-  /** Node `nodeId` proves itself. */
+  /** Authenticates node `nodeId`. */
   answer(nodeId: string): void {
     const peer = this.peer(nodeId);
     expect(this.life.judge(peer)).toBeUndefined();
@@ -126,7 +127,7 @@ class Bench {
     return { nodeId, formatLevelMax, formatLevel: 1, incarnation, currentTerm: 7, catchingUp: false };
   }
 
-  /** n2 sends a snapshot of an empty history; `beforeEnd`: it is not yet whole. */
+  /** n2 sends a snapshot of an empty history. `beforeEnd` runs before the snapshot is complete. */
   sendSnapshot(
     appliedIndex: number,
     appliedTerm: number,
@@ -168,7 +169,7 @@ class Bench {
 
 const release = (held: (() => void)[]): void => held.splice(0).forEach((run) => run());
 
-describe('a node that stops while a snapshot is installed and the rest of a repair is removed', () => {
+describe('a node that stops during a snapshot install and the cleanup after a repair', () => {
   /** A member that was repaired, whose unused stores are still to be removed. */
   function repaired(): Bench {
     const bench = new Bench();
@@ -183,7 +184,7 @@ describe('a node that stops while a snapshot is installed and the rest of a repa
     return bench;
   }
 
-  it('waits for the install when the rest is gone first', () => {
+  it('waits for the install if the cleanup finishes first', () => {
     const bench = repaired();
     bench.sendSnapshot(90, 8, () => (bench.stores.holdsOpenings = true));
     expect(bench.stores.openings).toHaveLength(1);
@@ -201,7 +202,7 @@ describe('a node that stops while a snapshot is installed and the rest of a repa
     bench.close();
   });
 
-  it('waits for the rest when the install is done first', () => {
+  it('waits for the cleanup if the install finishes first', () => {
     const bench = repaired();
     bench.sendSnapshot(90, 8);
     expect(bench.life.standing.current.store).toBe('db-2');
@@ -217,7 +218,7 @@ describe('a node that stops while a snapshot is installed and the rest of a repa
   });
 });
 
-it('a member finds those that a snapshot names where they are now', () => {
+it('a member dials the members of a snapshot at their current addresses', () => {
   const bench = new Bench();
   bench.open();
   const { members, ...others } = membersOf(bench.pair.formation);
@@ -229,7 +230,7 @@ it('a member finds those that a snapshot names where they are now', () => {
   bench.close();
 });
 
-it('no link is closed for other members before what the core has put out is carried out', () => {
+it('a membership change closes no link before the output of the Raft core is processed', () => {
   const bench = new Bench();
   bench.open();
   const { replica } = bench.life.running ?? expect.unreachable();
@@ -245,8 +246,8 @@ it('no link is closed for other members before what the core has put out is carr
   bench.close();
 });
 
-describe('a member whose own log names a term that nobody follows', () => {
-  it('repairs it from the others, and goes on in the largest term that they know', () => {
+describe('a member whose log has a term that no peer accepts', () => {
+  it('repairs the log from the others, and continues in their highest term', () => {
     const bench = new Bench(thisSoftware, PairBench.fresh(1, undefined, termMax + 1));
     bench.open();
     expect(bench.life.standing.kind).toBe('recovering');
@@ -257,15 +258,15 @@ describe('a member whose own log names a term that nobody follows', () => {
     bench.close();
   });
 
-  it('is none of these up to that term', () => {
+  it('needs no repair up to the term limit', () => {
     const bench = new Bench(thisSoftware, PairBench.fresh(1, undefined, termMax));
     bench.open();
     expect(bench.life.running?.replica.raft.currentTerm).toBe(termMax);
   });
 });
 
-describe('the folder', () => {
-  /** Entry 9 says who the members are, and is committed. */
+describe('the data directory', () => {
+  /** Commits a membership change as entry 9. */
   function change(bench: Bench): void {
     const { replica } = bench.life.running ?? expect.unreachable();
     const payload = encodeMembers(membersOf(bench.pair.formation));
@@ -280,9 +281,9 @@ describe('the folder', () => {
 
   const recordOf = (bench: Bench) => readFormationRecord(bench.pair.world.disk);
 
-  it('of a node that has joined says so for good, so that a log that was lost is missed', () => {
+  it('of a joined node records that permanently, so that a lost log is detected', () => {
     const bench = new Bench();
-    // As it is when the node joins; its first start makes the log.
+    // The state right after joining. The first start creates the log.
     writeFormationRecord(bench.pair.world.disk, { ...bench.pair.record, state: 'forming' });
     bench.open();
     expect(recordOf(bench)?.state).toBe('formed');
@@ -290,7 +291,7 @@ describe('the folder', () => {
     expect(recordOf(bench)).toMatchObject({ state: 'formed', members: { index: 9 } });
   });
 
-  it('says who the members are by a store that came with them', () => {
+  it('records the members of an installed store', () => {
     const bench = new Bench();
     const payload = new Uint8Array(encodeMembers(membersOf(bench.pair.formation)));
     bench.stores.contents.set('db', appliedAt(5, 2, 1, { index: 4, payload }));
@@ -298,7 +299,7 @@ describe('the folder', () => {
     expect(recordOf(bench)?.members).toEqual({ index: 4, payload });
   });
 
-  it('says who the members are once there is room', () => {
+  it('records the members once the disk has space', () => {
     const bench = new Bench();
     bench.open();
     const { world } = bench.pair;
@@ -312,7 +313,7 @@ describe('the folder', () => {
 });
 
 describe('a full disk', () => {
-  it('makes a repair wait until there is room', () => {
+  it('delays a repair until there is space', () => {
     const bench = new Bench();
     const { world } = bench.pair;
     writeNote(world.disk, { what: 'log', name: 'wal', message: 'bad' });
@@ -331,7 +332,7 @@ describe('a full disk', () => {
     bench.close();
   });
 
-  it('gives up a snapshot, takes none for a while, and the member goes on', () => {
+  it('aborts a snapshot and rejects new ones for a while, and the member keeps running', () => {
     const bench = new Bench();
     bench.open();
     const { world } = bench.pair;
@@ -366,7 +367,7 @@ describe('a node whose software is below the level of the cluster', () => {
   const formatErrors = (bench: Bench): unknown[] =>
     bench.failures.map((error) => (KvorumError.is(error) ? error.code : error.message));
 
-  it('does not start on a store of a higher level, and takes nothing for damaged', () => {
+  it('does not start on a store of a higher level, and marks nothing as corrupt', () => {
     const bench = new Bench(older);
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
@@ -375,14 +376,14 @@ describe('a node whose software is below the level of the cluster', () => {
     expect([...bench.stores.contents.keys()]).toEqual(['db']);
   });
 
-  it('does not start in a cluster that was formed at a higher level', () => {
+  it('does not start in a cluster that was bootstrapped at a higher level', () => {
     const bench = new Bench(older);
     const formation = { ...bench.pair.formation, formatLevel: 2 };
     writeFormationRecord(bench.pair.world.disk, { ...bench.pair.record, formation, namesPair: true });
     expect(() => bench.open()).toThrow(/the cluster was bootstrapped at format level 2/);
   });
 
-  it('starts on it when its software is as new', () => {
+  it('starts once its software supports the level', () => {
     const bench = new Bench(newer);
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     bench.open();
@@ -390,16 +391,16 @@ describe('a node whose software is below the level of the cluster', () => {
     expect(bench.life.own()).toMatchObject({ formatLevelMax: 2, claim: { formatLevel: 2 } });
   });
 
-  it('ends when a member that proved itself is above it', () => {
+  it('stops when an authenticated member is at a higher level', () => {
     const bench = new Bench(older);
     bench.open();
     const peer = { ...bench.peer('n2'), formatLevel: 2, formatLevelMax: 2 };
-    // What is told to the other side must not be what ends it.
+    // The rejection sent to the other side must not stop that side.
     expect(bench.life.judge(peer)).toMatchObject({ kind: 'refusal', code: 'PROTOCOL' });
     expect(formatErrors(bench)).toEqual(['FORMAT']);
   });
 
-  it('is refused by a member whose store is above it', () => {
+  it('is rejected by a member whose store is at a higher level', () => {
     const bench = new Bench(newer);
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     bench.open();
@@ -412,7 +413,7 @@ describe('a node whose software is below the level of the cluster', () => {
     encodeCommand({ kind: 'raiseFormat', level: 2 }),
   ]);
 
-  it('does not start on a log that goes above it, and takes nothing for damaged', () => {
+  it('does not start on a log with entries of a higher level, and marks nothing as corrupt', () => {
     const bench = new Bench(older, PairBench.fresh(1, raise));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
     expect(bench.life.standing.kind).toBe('opening');
@@ -422,7 +423,7 @@ describe('a node whose software is below the level of the cluster', () => {
     expect(upgraded.life.status()).toMatchObject({ state: 'running', formatLevel: 1 });
   });
 
-  it('as a new leader refuses for good only what the newest level does not know', () => {
+  it('as a new leader, permanently rejects only what the confirmed level does not support', () => {
     const ahead: Software = { ...newer, commandLevels: { ...thisSoftware.commandLevels, put: 2 } };
     const bench = new Bench(ahead, PairBench.fresh(1, raise));
     bench.open();
@@ -456,14 +457,14 @@ describe('a node whose software is below the level of the cluster', () => {
     expect(bench.failures).toEqual([]);
   });
 
-  it('judges by the level of the formation before that is applied', () => {
+  it('uses the bootstrap level before the bootstrap entry is applied', () => {
     const ahead: Software = { ...newer, commandLevels: { ...thisSoftware.commandLevels, put: 2 } };
     const bench = new Bench(ahead);
     const formation = { ...bench.pair.formation, formatLevel: 2 };
     writeFormationRecord(bench.pair.world.disk, { ...bench.pair.record, formation, namesPair: true });
     bench.open();
     const { replica } = bench.life.running ?? expect.unreachable();
-    // The store of the bench stands for one that has not applied it.
+    // The test store represents one that has not applied it.
     expect(storeOf(bench.life.standing)?.stateMachine.formatLevel).toBe(1);
     replica.receive({ kind: 'timeoutNow', from: 'n2', to: 'n1', term: 4 });
     bench.run();
@@ -489,7 +490,7 @@ describe('a node whose software is below the level of the cluster', () => {
     expect(bench.services?.pendingRequests.writes).toBe(1);
   });
 
-  it('takes no entry that is above it, and changes nothing', () => {
+  it('rejects an entry of a higher level, and changes nothing', () => {
     const bench = new Bench(older);
     bench.open();
     const { replica } = bench.life.running ?? expect.unreachable();
@@ -500,7 +501,7 @@ describe('a node whose software is below the level of the cluster', () => {
     expect(() => replica.receive(append)).toThrow(expect.objectContaining({ code: 'FORMAT' }));
     bench.run();
     expect(replica.raft).toMatchObject({ lastIndex, currentTerm });
-    // What an earlier term says is of no leader any more.
+    // A message from an earlier term does not come from a current leader.
     replica.receive({ kind: 'heartbeat', from: 'n2', to: 'n1', term: 10, leaderCommit: 0, round: 1 });
     replica.receive(append);
     bench.run();

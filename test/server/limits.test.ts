@@ -1,4 +1,4 @@
-// The page of limits, against the limits.
+// Checks the limits page of the docs against the code.
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
@@ -26,7 +26,7 @@ function rowOf(start: string): string {
 }
 
 test.each(Object.entries<Setting>(nodeSettings.limits))(
-  'limits.%s is there with its default',
+  'limits.%s is documented with its default',
   (name, setting) => {
     const row = rows.find((line) => line.includes(`\`limits.${name}\``)) ?? '';
     expect(row).toContain(name.endsWith('Percent') ? `${setting.default} %` : words(setting.default));

@@ -16,7 +16,7 @@ function fieldsOf(event: NodeEvent): LogFields[] {
   return lines;
 }
 
-test('a refused format level is logged as formatLevel', () => {
+test('a rejected format level is logged as formatLevel', () => {
   expect(
     fieldsOf({ kind: 'formatRaiseRefused', level: 1, code: 'INVALID_ARGUMENT', reason: 'too low' }),
   ).toEqual([{ event: 'formatRaiseRefused', formatLevel: 1, code: 'INVALID_ARGUMENT' }]);

@@ -1,4 +1,4 @@
-// When the log is cut and to where: limits by entries and bytes, what holds it back, and for how long.
+// When and where the log is truncated: the entry and byte limits, what delays truncation, and for how long.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -13,7 +13,9 @@ interface Facts {
   readonly bytes: number;
   readonly sealed: number;
   readonly matches: readonly number[];
-  /** When all of those were heard; it is 60,000 ms now, and the election timeout is 1,000 ms. */
+  /**
+   * When the followers last responded. The current time is 60,000 ms, and the election timeout is 1,000 ms.
+   */
   readonly heardMs: number;
   readonly pinned: number | undefined;
 }
@@ -43,7 +45,7 @@ const followerAt = (matchIndex: number, heardMs: number): PeerProgress => ({
   hasAnswered: true,
 });
 
-/** Where a log with limits of 100 entries and 1,000 bytes is cut; `undefined`: it is not. */
+/** Where a log with limits of 100 entries and 1,000 bytes is truncated, or `undefined` if it is not. */
 function cut(change: Partial<Facts>): { index: number | undefined; kept: number | undefined } {
   const facts = { ...quiet, ...change };
   let index: number | undefined;
@@ -75,13 +77,13 @@ function cut(change: Partial<Facts>): { index: number | undefined; kept: number 
 }
 
 describe('a log within its limits', () => {
-  test('stays as it is', () => {
+  test('is not truncated', () => {
     expect(cut({}).index).toBeUndefined();
     expect(cut({ last: 1_100, durable: 1_100, bytes: 1_000 }).index).toBeUndefined();
   });
 });
 
-describe('a log over its limits is cut to half of them', () => {
+describe('a log over its limits is truncated to half of them', () => {
   test('by entries', () => {
     expect(cut({ last: 1_101, durable: 1_101 }).index).toBe(1_051);
     expect(cut({ last: 1_900, durable: 1_900 }).index).toBe(1_850);
@@ -89,20 +91,20 @@ describe('a log over its limits is cut to half of them', () => {
 
   test('by bytes', () => {
     expect(cut({ bytes: 1_001, sealed: 1_020 })).toEqual({ index: 1_020, kept: 500 });
-    // One segment that is still written cannot be cut.
+    // A single active segment cannot be truncated.
     expect(cut({ bytes: 5_000, sealed: 1_000 }).index).toBeUndefined();
     expect(cut({ bytes: 5_000, sealed: 0 }).index).toBeUndefined();
   });
 
-  test('by whichever asks for more', () => {
+  test('by whichever limit removes more', () => {
     const both = { last: 1_200, durable: 1_200, bytes: 1_500 };
     expect(cut({ ...both, sealed: 1_100 }).index).toBe(1_150);
     expect(cut({ ...both, sealed: 1_180 }).index).toBe(1_180);
   });
 });
 
-describe('never above what the store holds durably', () => {
-  test('however far it is over', () => {
+describe('truncation never passes the durable index of the store', () => {
+  test('however far the log is over its limits', () => {
     expect(cut({ last: 9_000, durable: 1_010 }).index).toBe(1_010);
     expect(cut({ last: 9_000, durable: 1_000 }).index).toBeUndefined();
     expect(cut({ last: 9_000, durable: 9_000, applied: 1_010 }).index).toBe(1_010);
@@ -110,17 +112,17 @@ describe('never above what the store holds durably', () => {
   });
 });
 
-describe('live followers hold it back', () => {
+describe('live followers hold back truncation', () => {
   const followed = { last: 1_150, durable: 1_150 };
 
-  test('to what the slowest of them has', () => {
+  test('to the match index of the slowest', () => {
     expect(cut({ ...followed, matches: [1_150, 1_090] }).index).toBe(1_090);
     expect(cut({ ...followed, matches: [1_150, 1_149] }).index).toBe(1_100);
     expect(cut({ ...followed, matches: [1_000] }).index).toBeUndefined();
     expect(cut({ ...followed, matches: [0] }).index).toBeUndefined();
   });
 
-  test('but not those that were not heard for an election timeout', () => {
+  test('unless they have been silent for an election timeout', () => {
     expect(cut({ ...followed, matches: [1_090], heardMs: 59_000 }).index).toBe(1_090);
     expect(cut({ ...followed, matches: [1_090], heardMs: 58_999 }).index).toBe(1_100);
   });
@@ -133,7 +135,7 @@ describe('live followers hold it back', () => {
   });
 });
 
-describe('snapshots on their way hold it back', () => {
+describe('running snapshots hold back truncation', () => {
   test('to the entries after their views, up to four times the limits', () => {
     expect(cut({ last: 1_150, durable: 1_150, pinned: 1_020 }).index).toBe(1_020);
     expect(cut({ last: 1_150, durable: 1_150, pinned: 990 }).index).toBeUndefined();
@@ -143,12 +145,12 @@ describe('snapshots on their way hold it back', () => {
     expect(cut({ bytes: 4_001, sealed: 1_040, pinned: 1_020 }).index).toBe(1_040);
   });
 
-  test('and what is not pinned any more goes', () => {
+  test('until their pin is released', () => {
     expect(cut({ last: 1_150, durable: 1_150, pinned: undefined }).index).toBe(1_100);
   });
 });
 
-test('whatever the numbers: only forward, never beyond the store, and pins hold within their limits', () => {
+test('for any input, truncation only moves forward, never passes the store, and respects pins within their limits', () => {
   const index = fc.integer({ min: 900, max: 2_000 });
   const property = fc.property(
     fc.record({

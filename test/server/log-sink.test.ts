@@ -1,4 +1,4 @@
-// The lines of a log on their way out: nothing waits for who reads them, nothing is lost unseen.
+// The log sink never blocks on its reader, and never drops lines without reporting it.
 
 import { describe, expect, test } from 'vitest';
 import { LogSink, logBufferBytesMax, type LogOutput } from '../../src/server/operate/log-sink.js';
@@ -6,7 +6,7 @@ import { VirtualTime } from './snapshot-world.js';
 
 type Done = Parameters<LogOutput['write']>[1];
 
-/** What takes the bytes: at most `room` of them, until somebody reads. */
+/** An output that accepts at most `room` bytes until it is read. */
 class Pipe implements LogOutput {
   room = Infinity;
   /** What the next writes fail with. */
@@ -14,9 +14,9 @@ class Pipe implements LogOutput {
   text = '';
   writes = 0;
   isClosed = false;
-  /** Writes that were begun and are not answered. */
+  /** Writes that have started and not completed. */
   readonly underWay: (() => void)[] = [];
-  /** Answers come when `underWay` is called, instead of soon. */
+  /** Writes complete only when the test calls `underWay`. */
   isHeld = false;
 
   write(bytes: Uint8Array, done: Done): void {
@@ -65,8 +65,8 @@ function bench(): Bench {
 
 const lineOf = (i: number): string => `line ${i} ${'x'.repeat(90)}\n`;
 
-describe('the sink of a log', () => {
-  test('writes lines in their order, one write at a time, lines whole', () => {
+describe('the log sink', () => {
+  test('writes whole lines in order, one write at a time', () => {
     const { sink, pipe } = bench();
     pipe.isHeld = true;
     const lines = Array.from({ length: 100 }, (_, i) => lineOf(i));
@@ -78,18 +78,18 @@ describe('the sink of a log', () => {
       expect(pipe.text.endsWith('\n')).toBe(true);
     }
     expect(pipe.text).toBe(lines.join(''));
-    // The first by itself, then as many as a pipe takes whole.
+    // The first line alone, then as many as a pipe accepts atomically.
     expect(pipe.writes).toBe(1 + Math.ceil(99 / Math.floor(4_096 / lineOf(10).length)));
     expect([sink.bufferedBytes, sink.lostLines]).toEqual([0, 0]);
   });
 
-  test('has no character in them that a terminal obeys', () => {
+  test('writes no terminal control characters', () => {
     const { sink, pipe } = bench();
     sink.write(`${JSON.stringify({ msg: 'peer \u009b2J\u202e\u001b[0m' })}\n`);
     expect(pipe.text).toBe('{"msg":"peer \\u009b2J\\u202e\\u001b[0m"}\n');
   });
 
-  test('goes on where a short write ended, also in a line that is longer than a piece', () => {
+  test('resumes after a short write, even within a line longer than a chunk', () => {
     const { sink, pipe, time } = bench();
     pipe.room = 10;
     const long = `${'ä'.repeat(10_000)}\n`;
@@ -103,7 +103,7 @@ describe('the sink of a log', () => {
     expect(pipe.text.endsWith(lineOf(1))).toBe(true);
   });
 
-  test('leaves out what does not fit while nobody reads, and says how much when somebody does', () => {
+  test('drops lines while the output is blocked, and reports how many afterwards', () => {
     const { sink, pipe, time, told } = bench();
     pipe.room = 0;
     const count = 20_000;
@@ -120,7 +120,7 @@ describe('the sink of a log', () => {
     expect(told).toEqual([lost]);
     expect(pipe.text.split('\n').length - 1).toBe(count - lost);
     expect(pipe.text.startsWith(lineOf(0))).toBe(true);
-    // And again.
+    // The same a second time.
     pipe.room = 0;
     for (let i = 0; i < count; i++) sink.write(lineOf(i));
     pipe.room = Infinity;
@@ -128,7 +128,7 @@ describe('the sink of a log', () => {
     expect(told).toEqual([lost, sink.lostLines - lost]);
   });
 
-  test('has room for errors beyond what all other lines took', () => {
+  test('reserves extra buffer space for errors', () => {
     const { sink, pipe, time } = bench();
     pipe.room = 0;
     sink.lastLevel = 30;
@@ -144,7 +144,7 @@ describe('the sink of a log', () => {
     expect(pipe.text).toContain('why it ended\n');
   });
 
-  test('drops what cannot be written, and tries with what comes later', () => {
+  test('drops lines that cannot be written, and tries again with later ones', () => {
     const { sink, pipe, time, told } = bench();
     pipe.failure = 'ENOSPC';
     sink.write(lineOf(1));
@@ -156,7 +156,7 @@ describe('the sink of a log', () => {
     expect(told).toEqual([1]);
   });
 
-  test('waits at the end for who reads, but not for ever', async () => {
+  test('waits a limited time for its reader on close', async () => {
     const { sink, pipe, time } = bench();
     await sink.flush(1_000);
     pipe.room = 0;
@@ -177,7 +177,7 @@ describe('the sink of a log', () => {
     await inVain;
   });
 
-  test('writes the rest at once when the process ends, after what is under way', () => {
+  test('writes the remaining lines synchronously on exit, after the write in progress', () => {
     const { sink, pipe } = bench();
     pipe.isHeld = true;
     for (let i = 0; i < 50; i++) sink.write(lineOf(i));
@@ -189,7 +189,7 @@ describe('the sink of a log', () => {
     expect(pipe.underWay).toHaveLength(0);
   });
 
-  test('writes what a full pipe refused before, when the process ends', () => {
+  test('writes the lines that a full pipe rejected, on exit', () => {
     const { sink, pipe } = bench();
     pipe.room = 0;
     for (let i = 0; i < 3; i++) sink.write(lineOf(i));
@@ -198,7 +198,7 @@ describe('the sink of a log', () => {
     expect(pipe.text).toBe(lineOf(0) + lineOf(1) + lineOf(2));
   });
 
-  test('keeps its descriptor until the write that is under way has ended', () => {
+  test('keeps its descriptor open until the write in progress has completed', () => {
     const { sink, pipe } = bench();
     pipe.isHeld = true;
     sink.write(lineOf(1));

@@ -1,5 +1,4 @@
-// The loop between core, disk and network: what must not leave yet, or not any more, and which timers it
-// believes.
+// The Raft loop: which messages are delayed or dropped, and how late timers are handled.
 
 import { expect, test } from 'vitest';
 import type { Done } from '../../src/base/env.js';
@@ -10,7 +9,7 @@ import { RaftLoop, type LoopSink } from '../../src/server/replica/loop.js';
 import type { Wal } from '../../src/storage/wal/wal.js';
 import { VirtualTime } from './snapshot-world.js';
 
-/** Member n2 of three in term 1. A unit of its log is durable when the test says so. */
+/** Member n2 of three in term 1. The test decides when a WAL write is durable. */
 class Follower {
   readonly time = new VirtualTime();
   readonly sent: Message[] = [];
@@ -66,7 +65,7 @@ test('an acknowledgement waits for the disk', () => {
   expect(follower.kindsSent()).toEqual(['appendEntriesResult 1']);
 });
 
-test('an acknowledgement of a term that was over before the disk was done is not sent', () => {
+test('an acknowledgement is dropped if its term ends before the write is durable', () => {
   const follower = new Follower();
   follower.hear('n1', 1, append);
   follower.hear('n3', 2, heartbeat);
@@ -75,10 +74,10 @@ test('an acknowledgement of a term that was over before the disk was done is not
   expect(follower.kindsSent().filter((sent) => sent.endsWith(' 1'))).toEqual([]);
 });
 
-test('after a stall no election begins before what had arrived meanwhile was heard', () => {
+test('after a stall, no election starts before pending input is processed', () => {
   const [deaf, hearing] = [new Follower(), new Follower()];
   for (const { time } of [deaf, hearing]) time.nowMs = 60_000;
-  // The platform fires timers first, and reads sockets then.
+  // Node fires timers before it reads sockets.
   hearing.time.timers.defer(() => hearing.hear('n1', 1, heartbeat));
   for (const { time } of [deaf, hearing]) time.run(1);
   expect(deaf.kindsSent()).toContain('preVote 2');

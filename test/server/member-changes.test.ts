@@ -1,4 +1,4 @@
-// The leader's part in changing the members, with a core that does as it is told.
+// Membership changes on the leader, with a fake Raft core.
 
 import { createHmac } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
@@ -24,7 +24,7 @@ const formationOf = (ids: string) => ({
   formatLevel: 5,
 });
 
-/** Node `a` leads; what it proposes is in effect at once, and applied with `apply`. */
+/** Node `a` leads. Its proposals take effect immediately, and are applied by `apply`. */
 class World {
   readonly answers: AnswerFrame[] = [];
   readonly changes: MemberChanges;
@@ -52,10 +52,10 @@ class World {
   };
 
   readonly catchingUp = new Set<string>();
-  /** Of those that do not answer all the time. */
+  /** Progress overrides for peers that do not always respond. */
   readonly progressOf = new Map<string, Partial<PeerProgress>>();
 
-  /** `ids`: who votes at first, by a letter each. */
+  /** `ids` lists the initial voters, one letter each. */
   constructor(ids = 'abc') {
     const formation = formationOf(ids);
     this.view = new ClusterView('a', formation.members);
@@ -85,7 +85,7 @@ class World {
     } as unknown as MemberChangesContext);
   }
 
-  /** What a node asks that has a token of its own. */
+  /** The join request of a node that has its own token. */
   introduce(name: string, more: Partial<JoinRequest> = {}): JoinRequest {
     const token = readToken(makeToken(secret, this.clock, this.entropy, 60_000));
     const newcomer = {
@@ -105,7 +105,7 @@ class World {
     this.changes.request(caller as unknown as Caller, frame);
   }
 
-  /** Another one does, or this one again. */
+  /** Changes the leader. */
   lead(leaderId: string | undefined): void {
     const role = leaderId === 'a' ? 'leader' : 'follower';
     Object.assign(this.raft, { role, isTransferring: false, leaderId });
@@ -141,7 +141,7 @@ class World {
 
   private propose({ proposals }: { proposals?: readonly { payload: Uint8Array }[] }): unknown {
     const { raft, view } = this;
-    // Nothing is proposed when it hands over.
+    // A leadership transfer has no proposals.
     for (const { payload } of proposals ?? []) {
       raft.configuration = view.readConfiguration(payload);
       raft.configurationIndex = ++raft.lastIndex;
@@ -157,7 +157,7 @@ function moveOf(nodeId: string, address: string): MemberRequest {
   return { kind: 'changeMember', change: 'move', nodeId, address, by: undefined, requestId: 1, timeoutMs: 1 };
 }
 
-/** As somebody makes it who has a token, and means no good. */
+/** A modified request with a valid proof, as an attacker with a token could make. */
 function provedAnew(request: JoinRequest, change: Partial<JoinRequest>): JoinRequest {
   const said = { ...request, ...change };
   const { name, instanceId, address, isLearner, replaces, formatLevelMax } = said;
@@ -167,7 +167,7 @@ function provedAnew(request: JoinRequest, change: Partial<JoinRequest>): JoinReq
   return { ...said, proof: new Uint8Array(hmac.update(packValue(['kvorum join', ...of])).digest()) };
 }
 
-test('who sends a key that nothing can be kept secret with is refused, and ends no leader', () => {
+test('an invalid public key is rejected, and does not stop the leader', () => {
   const world = new World();
   const request = world.introduce('d');
   expect(provedAnew(request, {})).toEqual(request);
@@ -177,7 +177,7 @@ test('who sends a key that nothing can be kept secret with is refused, and ends 
   expect(world.view.current.members).toHaveLength(3);
 });
 
-test('who asked for another leader is told when a third one leads', () => {
+test('a leadership transfer reports when a different node is elected', () => {
   for (const [leaderId, kind] of Object.entries({ b: 'memberChanged', c: 'error' })) {
     const world = new World();
     const asked = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
@@ -190,7 +190,7 @@ test('who asked for another leader is told when a third one leads', () => {
   }
 });
 
-test('who recovers from damage is handed no leadership', () => {
+test('leadership is not transferred to a member that recovers from corruption', () => {
   const world = new World();
   world.catchingUp.add('b');
   const asked = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
@@ -198,7 +198,7 @@ test('who recovers from damage is handed no leadership', () => {
   expect(world.answers).toMatchObject([{ kind: 'error', code: 'CONFLICT' }]);
 });
 
-describe('a change of who votes', () => {
+describe('a voter change', () => {
   const changeOf = (change: 'remove' | 'promote', nodeId: string): MemberRequest => {
     return {
       kind: 'changeMember',
@@ -211,7 +211,7 @@ describe('a change of who votes', () => {
     };
   };
 
-  test('counts neither on who recovers from damage nor on who has just died, both at once', () => {
+  test('counts on neither a recovering member nor one that has just died', () => {
     const world = new World('abcde');
     world.catchingUp.add('b');
     world.progressOf.set('c', { heardMs: world.nowMs - 500 });
@@ -220,7 +220,7 @@ describe('a change of who votes', () => {
     expect(world.voters).toHaveLength(5);
   });
 
-  test('alone needs votes: a node joins while another one recovers and a third is lost', () => {
+  test('is the only change that needs votes: a node can join while one member recovers and another is lost', () => {
     const world = new World();
     world.catchingUp.add('b');
     world.progressOf.set('c', { heardMs: -Infinity });
@@ -232,7 +232,7 @@ describe('a change of who votes', () => {
   test.each([
     ['remove', 'c', 'b'],
     ['promote', 'd', 'd'],
-  ] as const)('waits for the first answer to a new leader, not for ever: %s', (change, nodeId, silent) => {
+  ] as const)('waits a limited time for the first response to a new leader: %s', (change, nodeId, silent) => {
     const world = new World();
     world.request(world.introduce('d', { isLearner: true }));
     world.apply();
@@ -245,7 +245,7 @@ describe('a change of who votes', () => {
   });
 });
 
-test('software that is too old for the cluster is refused, and joins with the same token later', () => {
+test('a node that is too old for the cluster is rejected, and can join later with the same token', () => {
   const world = new World();
   const request = world.introduce('d', { formatLevelMax: 4 });
   world.request(request);
@@ -259,7 +259,7 @@ test('software that is too old for the cluster is refused, and joins with the sa
   expect(world.answers.at(-1)?.kind).toBe('joined');
 });
 
-test('of many changes at once one is made, and nothing of those that are refused', () => {
+test('one of many concurrent changes is made, and the rejected ones have no effect', () => {
   const world = new World();
   for (let i = 0; i < 40; i++) world.request(world.introduce(`d${i}`));
   expect(world.answers).toMatchObject(Array.from({ length: 39 }, () => ({ code: 'OVERLOADED' })));
@@ -268,7 +268,7 @@ test('of many changes at once one is made, and nothing of those that are refused
   expect(world.view.current.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd0']);
 });
 
-test('a change that is refused because too many wait is not made', () => {
+test('a change that is rejected because too many are pending has no effect', () => {
   const world = new World();
   for (let port = 1; port <= 17; port++) {
     world.request(moveOf('b', `far:${port}`));
@@ -283,7 +283,7 @@ test('etcd#21736: a learner that moves stays a learner', () => {
   world.request(world.introduce('d', { isLearner: true }));
   world.apply();
   world.request(moveOf('d', 'far:1'));
-  // Time enough for a newcomer to become the third that votes.
+  // Enough time for a joining learner to be promoted to the third voter.
   for (let i = 0; i < 20; i++) {
     world.nowMs += 100;
     world.apply();
@@ -295,7 +295,7 @@ test('etcd#21736: a learner that moves stays a learner', () => {
 describe('an empty node of a restored cluster', () => {
   const node = { name: 'd', instanceId: 'd1'.repeat(16), address: 'd:1' };
 
-  test('is taken in once this node leads, while it asks for it', () => {
+  test('is added once this node leads, as long as it is connected', () => {
     const world = new World();
     world.lead('b');
     world.changes.expect(node);
@@ -309,7 +309,7 @@ describe('an empty node of a restored cluster', () => {
     expect(world.view.current.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  test('that has joined and moved since is left where it is', () => {
+  test('keeps its new address if it has joined and moved since', () => {
     const world = new World();
     world.changes.expect(node);
     world.request(world.introduce('d', { instanceId: node.instanceId, address: 'far:1' }));
@@ -320,7 +320,7 @@ describe('an empty node of a restored cluster', () => {
 });
 
 describe('a token', () => {
-  test('is used up by the entry that lets its node in, whatever becomes of the leader then', () => {
+  test('is consumed by the entry that adds its node, even if the leader then changes', () => {
     const world = new World();
     const first = world.introduce('d');
     world.request(first);
@@ -332,7 +332,7 @@ describe('a token', () => {
     expect(world.answers).toMatchObject([{ code: 'NOT_LEADER' }, { code: 'DENIED' }]);
   });
 
-  test('that another node used, or that is over, gives nothing to who knows the folder of a member', () => {
+  test('that is used or expired reveals nothing to a caller that knows the instance id of a member', () => {
     const world = new World();
     const first = world.introduce('d', { isLearner: true });
     world.request(first);
@@ -341,10 +341,10 @@ describe('a token', () => {
     world.request(second);
     world.apply();
     expect(world.answers.map(({ kind }) => kind)).toEqual(['joined', 'joined']);
-    // Asked again, because the answer was lost.
+    // A retry after a lost response.
     world.request(second);
     expect(world.answers.at(-1)?.kind).toBe('joined');
-    // Whoever hears a node join knows its folder, and that of `e` had a token as well.
+    // An eavesdropper on a join learns the node's instance id, and here it has a token as well.
     world.request(provedAnew(second, { instanceId: first.instanceId }));
     expect(world.answers.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
     world.nowMs += 60_001;
@@ -352,7 +352,7 @@ describe('a token', () => {
     expect(world.answers.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
   });
 
-  test('that is new is used up by a node that was let in before and has not heard of it', () => {
+  test('that is new is consumed by a node that was already added but lost the response', () => {
     const world = new World();
     const first = world.introduce('d', { isLearner: true });
     world.request(first);
@@ -368,7 +368,7 @@ describe('a token', () => {
   });
 });
 
-test('who takes a place does not wait for those that there is no room for', () => {
+test('a replacement does not wait for learners that exceed the voter limit', () => {
   const world = new World('abcdefg');
   for (const name of ['h', 'i']) {
     world.request(world.introduce(name));
@@ -382,7 +382,7 @@ test('who takes a place does not wait for those that there is no room for', () =
   expect(world.voters.join('')).toBe('abcdefj');
 });
 
-test('two that were to replace the same member do not make an even number vote', () => {
+test('two replacements for the same member do not produce an even number of voters', () => {
   const world = new World();
   for (const name of ['d', 'e']) {
     world.request(world.introduce(name, { replaces: 'c' }));

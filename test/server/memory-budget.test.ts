@@ -1,4 +1,4 @@
-// One budget of memory: how it is divided, what is refused, and how the operator gives it.
+// The memory budget: how it is divided, when it is rejected, and how it is configured.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -30,7 +30,7 @@ function fileOf({ budget, cache, group, entries }: Given): object {
 
 const configOf = (given: Given): NodeConfig => parseClusterConfig(fileOf(given), 'test.json').node;
 
-/** Budget, cache, group and entries in MiB. */
+/** Budget, cache, memtable and log entries, in MiB. */
 function sizesOf({ memory, store, raft }: NodeConfig): number[] {
   const sizes = [memory.budgetBytes, store.cacheBytesMax, store.groupBytesMax, raft.entryCacheBytesMax];
   return sizes.map((bytes) => bytes / mebibyte);
@@ -58,7 +58,7 @@ describe('the memory budget', () => {
     expect(sizesOf(configOf(given))).toEqual(sizes);
   });
 
-  test('is never exceeded, and is refused only where the parts cannot fit', () => {
+  test('is never exceeded, and is rejected only if the parts cannot fit', () => {
     const part = fc.option(fc.integer({ min: 1, max: 100 }), { nil: undefined });
     const budget = fc.integer({ min: 16, max: 400 });
     fc.assert(
@@ -75,7 +75,7 @@ describe('the memory budget', () => {
     );
   });
 
-  test('is refused with the figures and what to do', () => {
+  test('is rejected with the sizes and advice', () => {
     expect(() => configOf({ budget: 64, cache: 48, group: 8 })).toThrow(
       'test.json: the memory budget is 64 MiB, but its parts take 81 MiB: ' +
         'store.cacheBytesMax 48 MiB (set), ' +
@@ -89,7 +89,7 @@ describe('the memory budget', () => {
 });
 
 describe('--memory-budget', () => {
-  test('takes the place of that in the cluster file, and needs none', async () => {
+  test('overrides the cluster file, and works without one', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'kvorum-budget-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const cluster = join(folder, 'cluster.json');

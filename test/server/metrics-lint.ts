@@ -1,6 +1,6 @@
-// The rules of `promtool check metrics`, for the text that a node gives to Prometheus.
+// The rules of `promtool check metrics`, applied to a node's Prometheus output.
 
-/** Other units than the base units, which Prometheus wants; and how the base units are not to be written. */
+/** Units and spellings that Prometheus discourages, mapped to its base units. */
 const otherUnits: Readonly<Record<string, string>> = {
   milliseconds: 'seconds',
   microseconds: 'seconds',
@@ -21,7 +21,7 @@ const abbreviations = ['s', 'ms', 'us', 'ns', 'sec', 'b', 'kb', 'mb', 'gb', 'tb'
 const types = ['counter', 'gauge', 'histogram', 'summary', 'untyped'];
 const ofHistograms = ['_count', '_sum', '_bucket'];
 
-/** What is wrong with the text; empty when nothing is. */
+/** The lint errors in the text. */
 export function complaintsAbout(text: string): string[] {
   const complaints: string[] = [];
   const declared = new Map<string, string>();

@@ -1,4 +1,4 @@
-// Figures of snapshots in the node's metrics, and the line in the log while a member catches up.
+// A node's Prometheus metrics, and the log event of a member that is catching up.
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -18,7 +18,7 @@ import { reportCatchingUp } from '../../src/server/snapshots/figures.js';
 import { authorityOf, issued, validity } from '../certificates/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
-/** The figures of a node that is in the state of the given parts. */
+/** The metrics of a node built from the given parts. */
 function metricsOf(parts: object, time = new VirtualTime(), lost = 0, entrance?: Entrance): Metrics {
   const gauges = {
     connections: { client: 3, peerDialed: 2, peerAccepted: 1 },
@@ -56,7 +56,7 @@ const linesOf = (text: string): string[] =>
   text.split('\n').filter((line) => /^kvorum_(snapshots|is_)/.test(line));
 
 describe('the metrics', () => {
-  it('say what the budget of memory is, and what its parts may take and hold', async () => {
+  it('show the memory budget, and the limit and usage of each part', async () => {
     const lines = (await metricsOf({}).text()).split('\n');
     expect(lines.filter((line) => line.startsWith('kvorum_memory_'))).toEqual([
       'kvorum_memory_budget_bytes 9',
@@ -67,7 +67,7 @@ describe('the metrics', () => {
     ]);
   });
 
-  it('say what was sent and received in snapshots, and whether the node catches up', async () => {
+  it('show snapshot bytes sent and received, and whether the node is catching up', async () => {
     let state = 'running';
     const snapshotFigures = { bytesSent: 300, bytesReceived: 40 };
     const events = new EventCounts();
@@ -88,7 +88,7 @@ describe('the metrics', () => {
       'kvorum_snapshots_bytes_total{direction="received"} 40',
     ];
     expect(linesOf(await figures.text())).toEqual(expected);
-    // Read, not counted: the same again when asked again, after a second.
+    // The values are sampled, not accumulated, so a scrape a second later gives the same.
     state = 'catchingUp';
     snapshotFigures.bytesSent = 900;
     expect(linesOf(await figures.text())).toEqual(expected);
@@ -98,8 +98,8 @@ describe('the metrics', () => {
   });
 });
 
-describe('the metrics of versions', () => {
-  it('say at which format level the state is, and which one the software knows', async () => {
+describe('the version metrics', () => {
+  it('show the current format level and the highest supported one', async () => {
     const status = (): object => ({
       state: 'running',
       logBytes: 0,
@@ -113,13 +113,13 @@ describe('the metrics of versions', () => {
   });
 });
 
-/** The samples of a metric, as they stand in the text. */
+/** The sample lines of a metric. */
 function samplesOf(text: string, name: string): string[] {
   return text.split('\n').filter((line) => line.startsWith(name) && /[{ ]/.test(line.charAt(name.length)));
 }
 
-describe('the figures for alarms', () => {
-  it('say how far followers are behind at the leader, in entries and in time', async () => {
+describe('the metrics for alerts', () => {
+  it('show follower lag on the leader, in entries and in seconds', async () => {
     const time = new VirtualTime();
     const raft = {
       lastIndex: 0,
@@ -143,14 +143,14 @@ describe('the figures for alarms', () => {
       'raft_follower_lag_entries{peer="n2"} 0',
       'raft_follower_lag_entries{peer="n3"} 60',
     ]);
-    // It has had an entry above 40 since the fifth second.
+    // The leader has had an entry above 40 since the fifth second.
     expect(of('raft_follower_lag_seconds')).toEqual([
       'raft_follower_lag_seconds{peer="n2"} 0',
       'raft_follower_lag_seconds{peer="n3"} 5',
     ]);
     expect(of('raft_follower_silence_seconds')[1]).toBe('raft_follower_silence_seconds{peer="n3"} 0.25');
     expect(of('apply_lag_entries')).toEqual(['apply_lag_entries 3']);
-    // Of the other one nothing was measured yet.
+    // The other follower has no measurement yet.
     expect(of('raft_follower_round_trip_seconds')).toEqual([
       'raft_follower_round_trip_seconds{peer="n2"} 0.012',
     ]);
@@ -190,7 +190,7 @@ describe('the figures for alarms', () => {
     expect(text).toContain('# TYPE kvorum_log_sync_duration_seconds histogram');
   });
 
-  it('are made once a second, however often somebody asks', async () => {
+  it('are computed at most once a second, however often they are scraped', async () => {
     let asked = 0;
     const time = new VirtualTime();
     const status = (): object => {
@@ -207,7 +207,7 @@ describe('the figures for alarms', () => {
     expect(asked).toBeGreaterThan(once);
   });
 
-  it('remember a bounded time of the log, and nothing that was cut off its end', () => {
+  it('keep a bounded history of log samples, without truncated entries', () => {
     const ages = new LogAges();
     for (let second = 1; second <= 2_000; second++) ages.note(second * 1_000, second);
     expect(ages.ageAbove(2_000, 2_000_000)).toBe(0);
@@ -219,8 +219,8 @@ describe('the figures for alarms', () => {
   });
 });
 
-describe('the text for Prometheus', () => {
-  it('says nothing that its linter objects to', async () => {
+describe('the Prometheus output', () => {
+  it('passes the linter', async () => {
     const raft = { lastIndex: 1, progress: () => [{ peer: 'n2', matchIndex: 1, heardMs: 0 }] };
     const text = await metricsOf({
       raft,
@@ -246,15 +246,15 @@ describe('the text for Prometheus', () => {
     ['# HELP a_gauge Words.\n# TYPE a_gauge gauge\na_gauge 1', /its type in its name/],
     ['# HELP aB Words.\n# TYPE aB gauge\naB 1', /characters/],
     ['# HELP a Words.\n# TYPE a gauge\na 1\n# HELP a Words.\n# TYPE a gauge', /declared twice/],
-  ])('%j would be objected to', (text, complaint) => {
+  ])('the linter rejects %j', (text, complaint) => {
     expect(complaintsAbout(text).join()).toMatch(complaint);
   });
 });
 
-describe('the page of metrics', () => {
+describe('the metrics page', () => {
   const page = readFileSync(new URL('../../docs/metrics.md', import.meta.url), 'utf8');
 
-  it('is what is declared, in its order', () => {
+  it('lists the declared metrics in order', () => {
     const rows = Object.entries(metrics).map(([name, metric]) => {
       const label = 'labelName' in metric ? `\`${metric.labelName}\`` : '';
       const unit = metric.unit === '1' ? '' : metric.unit;
@@ -264,7 +264,7 @@ describe('the page of metrics', () => {
     expect(table.trimEnd().split('\n').slice(2)).toEqual(rows);
   });
 
-  it('names figures of the process that are there', async () => {
+  it('names only process metrics that exist', async () => {
     const text = await metricsOf({}).text();
     const named = [...page.matchAll(/`((?:process|nodejs)_\w+)`/g)].map(([, name]) => name ?? '');
     expect(named.length).toBeGreaterThan(3);
@@ -273,7 +273,7 @@ describe('the page of metrics', () => {
 });
 
 describe('a member that catches up', () => {
-  it('says so every ten seconds, until it votes again', () => {
+  it('logs its progress every ten seconds until it votes again', () => {
     const time = new VirtualTime();
     const lines: string[] = [];
     const nothing = (): void => undefined;
@@ -300,12 +300,12 @@ describe('a member that catches up', () => {
   });
 });
 
-describe('the metrics of who is let in', () => {
+describe('the authentication metrics', () => {
   const dayMs = 86_400_000;
   const authority = authorityOf();
   const own = issued(authority, 'node/n1', { during: { ...validity, toMs: Date.now() + 10 * dayMs } });
 
-  /** It never listens. `clients`: `undefined` without TLS. */
+  /** Never listens. `clients` is `undefined` without TLS. */
   function entranceAt(listen: string, clients: 'required' | 'none' | undefined): Entrance {
     const named = (text: string): { source: string; text: string } => ({ source: 'test', text });
     const texts = { ca: named(own.ca), certificate: named(own.cert), key: named(own.key) };
@@ -328,13 +328,16 @@ describe('the metrics of who is let in', () => {
     ['0.0.0.0:7401', 'none', 1],
     ['0.0.0.0:7401', 'required', 0],
     ['127.0.0.1:7401', undefined, 0],
-  ] as const)('say, as the status does, whether anyone is: at %s, clients %s', async (at, clients, open) => {
-    const entrance = entranceAt(at, clients);
-    expect(await textOf(entrance)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
-    expect(entrance.trouble).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
-  });
+  ] as const)(
+    'show, like the status, whether access is unauthenticated: at %s, clients %s',
+    async (at, clients, open) => {
+      const entrance = entranceAt(at, clients);
+      expect(await textOf(entrance)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
+      expect(entrance.trouble).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
+    },
+  );
 
-  it('say when the own certificate ends, and each authority', async () => {
+  it('show when the node certificate and each CA expire', async () => {
     const daysOf = async (entrance: Entrance): Promise<unknown[]> => {
       const found = (await textOf(entrance)).matchAll(/^kvorum_certificate_left_seconds.*"(\w+)"} (.*)$/gm);
       return [...found].map(([, label, seconds]) => [label, Math.round((Number(seconds) * 1_000) / dayMs)]);

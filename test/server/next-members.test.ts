@@ -1,4 +1,4 @@
-// What a change makes of the members, and when it is refused.
+// The membership that results from each change, and when a change is rejected.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -53,7 +53,7 @@ const joining = (
 const rolesIn = (members: ClusterMembers | undefined): string =>
   members?.members.map(({ nodeId, role }) => `${nodeId} ${role}`).join(', ') ?? 'no change';
 
-/** What is in effect once a change has come to its end. */
+/** The membership after a change has completed. */
 function settled(members: ClusterMembers | undefined): ClusterMembers {
   if (members === undefined) return expect.unreachable('nothing changes');
   const { successor } = votersOf(members);
@@ -70,7 +70,7 @@ function refusalOf(now: ClusterMembers, change: MemberChange, surroundings = aro
 }
 
 describe('a node that joins', () => {
-  test('gets the log first, under its name, and its token is used up', () => {
+  test('starts as a learner under its name, and its token is consumed', () => {
     const next = nextMembers(three, joining('n4'), around());
     expect(rolesIn(next)).toBe('n1 voter, n2 voter, n3 voter, n4 newcomer');
     expect(next?.usedTokens).toEqual([{ tokenId: '0'.repeat(16), nodeId: 'n4', expiresMs: 2_000 }]);
@@ -78,9 +78,9 @@ describe('a node that joins', () => {
     expect(refusalOf(next as ClusterMembers, other)).toMatch(/^DENIED: the token was used by node n4/);
   });
 
-  test('has no token of another one, also where the clock of the leader goes back', () => {
+  test('cannot reuse a token, even if the clock of the leader goes back', () => {
     const first = nextMembers(three, joining('n4'), around());
-    // The next leader thinks that it is later, and the one after it does not.
+    // The next leader's clock is ahead, and that of the one after it is not.
     const later = { ...around(), wallMs: 3_600_000 };
     const second = nextMembers(first as ClusterMembers, { kind: 'remove', nodeId: 'n4' }, later);
     expect(refusalOf(second as ClusterMembers, joining('n5'))).toMatch(
@@ -88,14 +88,14 @@ describe('a node that joins', () => {
     );
   });
 
-  test('is told when as many tokens were used as are remembered', () => {
+  test('is rejected when the table of used tokens is full', () => {
     const usedTokens = Array.from({ length: fieldLimits.usedTokensMax }, (_, i) => {
       return { tokenId: (i + 1).toString(16).padStart(16, '0'), nodeId: 'n9', expiresMs: 2_000 };
     });
     expect(refusalOf({ ...three, usedTokens }, joining('n4'))).toMatch(/^OVERLOADED: 256 tokens were used/);
   });
 
-  test('never has the id of one that was removed', () => {
+  test('never gets the id of a removed member', () => {
     let now = three;
     const ids = new Set<string>();
     const again = (): string => refusalOf(now, joining('n4', { token: undefined }));
@@ -109,7 +109,7 @@ describe('a node that joins', () => {
     expect(again()).toMatch(/^CONFLICT: .* was removed .*: remove its data directory/);
   });
 
-  test('is not taken for who had its name before', () => {
+  test('is not mistaken for an earlier member of the same name', () => {
     const lost = nextMembers(three, joining('n2', { replaces: 'n2', address: 'n2:1' }), around('n2'));
     expect(lost?.members.at(-1)).toMatchObject({ nodeId: 'n2.abcdef01', replaces: 'n2', address: 'n2:1' });
     const removed = { ...of(member('n1')), removed: ['n2'] };
@@ -120,7 +120,7 @@ describe('a node that joins', () => {
     expect(again).toMatch(/n\.abcdef01$/);
   });
 
-  test('that asks again is told when it wants something else than at first', () => {
+  test('is rejected if it retries with different options', () => {
     const joined = nextMembers(three, joining('n4', { replaces: 'n2' }), around()) as ClusterMembers;
     expect(refusalOf(joined, joining('n4', { replaces: 'n2' }))).toBe('no change');
     for (const other of [{}, { replaces: 'n3' }, { isLearner: true }]) {
@@ -130,12 +130,12 @@ describe('a node that joins', () => {
     }
     const learns = nextMembers(three, joining('n4', { isLearner: true }), around()) as ClusterMembers;
     expect(refusalOf(learns, joining('n4'))).toMatch(/^CONFLICT: .* has already joined with --learner:/);
-    // What it has become since is no fault of its command.
+    // A later promotion does not make its retry a mismatch.
     const votes = settled(nextMembers(joined, { kind: 'promote', nodeIds: ['n4'] }, around()));
     expect(refusalOf(votes, joining('n4', { replaces: 'n2' }))).toBe('no change');
   });
 
-  test('needs a name and an address that nobody has', () => {
+  test('needs an unused name and address', () => {
     expect(refusalOf(three, joining('n2'))).toMatch(
       /^CONFLICT: there is a node n2 at n2:1: choose another name/,
     );
@@ -151,7 +151,7 @@ describe('a replacement under the same name', () => {
   const replaced = { ...of(member('n1'), member('n2'), second), removed: ['n3'] };
   const again = joining('n3', { replaces: 'n3', address: 'n3:1', token: undefined });
 
-  test('replaces the current instance, and may ask twice', () => {
+  test('replaces the current instance, and can be retried', () => {
     const next = nextMembers(replaced, again, around()) as ClusterMembers;
     expect(next.members.at(-1)).toMatchObject({ nodeId: 'n3.abcdef01', replaces: 'n3.33333333' });
     expect(refusalOf(next, again)).toBe('no change');
@@ -181,8 +181,8 @@ describe('a replacement under the same name', () => {
   });
 });
 
-describe('who votes', () => {
-  test('changes over a joint configuration', () => {
+describe('a voter', () => {
+  test('is added or removed through a joint configuration', () => {
     const now = of(...three.members, member('n4', 'newcomer'), member('n5', 'newcomer'));
     const next = nextMembers(now, { kind: 'promote', nodeIds: ['n4', 'n5'] }, around());
     const { voters, outgoingVoters } = votersOf(next as ClusterMembers);
@@ -205,7 +205,7 @@ describe('who votes', () => {
     expect(rolesIn(settled(next))).toBe('n1 voter, n3 voter, n4 voter');
   });
 
-  test('is replaced by who does not vote yet, which may be said twice', () => {
+  test('can be replaced by a learner, idempotently', () => {
     const replace = { kind: 'replace', nodeId: 'n2', by: 'n4' } as const;
     const next = settled(nextMembers(of(...three.members, member('n4', 'learner')), replace, around()));
     expect(rolesIn(next)).toBe('n1 voter, n3 voter, n4 voter');
@@ -218,7 +218,7 @@ describe('who votes', () => {
     );
   });
 
-  test('is removed, which may be said twice', () => {
+  test('can be removed, idempotently', () => {
     const next = settled(nextMembers(three, { kind: 'remove', nodeId: 'n3' }, around('n3')));
     expect(rolesIn(next)).toBe('n1 voter, n2 voter');
     expect(nextMembers(next, { kind: 'remove', nodeId: 'n3' }, around())).toBeUndefined();
@@ -226,7 +226,7 @@ describe('who votes', () => {
     expect(rolesIn(nextMembers(learner, { kind: 'remove', nodeId: 'n4' }, around()))).toBe(rolesIn(three));
   });
 
-  test('is not changed where no majority would be left', () => {
+  test('is not changed if no majority would remain', () => {
     const words =
       /^CONFLICT: no majority of the 2 voters after the change .*n2 is not responding.*first remove those that are lost/;
     expect(refusalOf(three, { kind: 'remove', nodeId: 'n3' }, around('n2'))).toMatch(words);
@@ -261,8 +261,8 @@ test('a member moves to an address that is free', () => {
   );
 });
 
-describe('the entry', () => {
-  test('says all there is', () => {
+describe('the membership entry', () => {
+  test('preserves all fields when encoded and decoded', () => {
     const all = {
       ...three,
       usedTokens: [{ tokenId: 'f'.repeat(16), nodeId: 'n2', expiresMs: 7 }],
@@ -271,7 +271,7 @@ describe('the entry', () => {
     expect(decodeMembers(encodeMembers(all))).toEqual(all);
   });
 
-  test('is refused when it is damaged, whichever byte', () => {
+  test('is rejected if any byte is corrupt', () => {
     const payload = encodeMembers(three);
     for (let length = 0; length < payload.length; length++) {
       expect(() => decodeMembers(payload.subarray(0, length))).toThrow(KvorumError);
@@ -281,7 +281,7 @@ describe('the entry', () => {
   });
 });
 
-describe('a newcomer', () => {
+describe('a joining learner', () => {
   test('has caught up when a round takes less than an election timeout', () => {
     const rounds = new CatchUpRounds(1_000);
     rounds.note('n4', 0, 5_000, 0);

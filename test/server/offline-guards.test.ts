@@ -31,7 +31,7 @@ test('a restore whose input ends early leaves a directory that does not start', 
   expect(() => checkNoUnfinishedRestore(disk)).toThrow('did not finish');
 });
 
-test('an interruption while the backup is verified counts as an unfinished restore, a refusal does not', async () => {
+test('an interruption while the backup is verified counts as an unfinished restore, but a rejection does not', async () => {
   const [file, data] = [join(directory, 'some.backup'), join(directory, 'data')];
   writeFileSync(file, 'no backup');
   await expect(openBackupToRestore(file, data, new AbortController().signal)).rejects.toMatchObject({

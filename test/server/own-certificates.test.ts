@@ -1,4 +1,4 @@
-// What a node does when the files change by which it proves itself: it must outlive whatever becomes of them.
+// Reloading a node's certificate files. The node must keep running whatever happens to them.
 
 import {
   appendFileSync,
@@ -29,18 +29,18 @@ afterEach(() => {
 });
 
 /**
- * The certificates of n1, in files, and what keeps them, which looks when `look` is called. `meanwhile`: what
- * happens while the node starts, after it has read them.
+ * The certificate files of n1 and their reloader, which polls when `look` is called. `meanwhile` runs during
+ * startup, after the files were read.
  */
 function watched(meanwhile = (_certs: string): void => undefined): {
   certs: string;
   told: NodeEvent['kind'][];
   used: () => number;
-  /** By what is in use. */
+  /** The deny list in use. */
   denied: readonly string[];
   look: () => void;
   own: OwnCertificates;
-  /** Moves its clock to so many days before the end of its certificate, and lets it look. */
+  /** Sets the clock to this many days before the certificate expires, and polls. */
   leave: (days: number) => void;
 } {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-own-'));
@@ -87,11 +87,11 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   return { leave, certs, told, used: () => used, denied, look: () => look(), own };
 }
 
-test('files that cannot even be looked at change nothing, and are told of once', () => {
+test('inaccessible files change nothing, and are reported once', () => {
   const { certs, told, look } = watched();
   look();
   expect(told).toEqual([]);
-  // As when the folder is somebody else's from now on.
+  // As if the directory's owner had changed.
   renameSync(certs, `${certs}.old`);
   symlinkSync(certs, certs);
   look();
@@ -103,7 +103,7 @@ test('files that cannot even be looked at change nothing, and are told of once',
   expect(told).toEqual(['certificatesRefused', 'certificatesRead']);
 });
 
-test('a file that was written by half is not used, by no side of the node', () => {
+test('a half-written file is not used by any part of the node', () => {
   const { certs, told, used, look } = watched();
   appendFileSync(join(certs, 'node-n1.crt'), '-----BEGIN CERTIFICATE-----\nMIIBxT');
   look();
@@ -111,13 +111,13 @@ test('a file that was written by half is not used, by no side of the node', () =
   expect(used()).toBe(0);
 });
 
-test('what changes while the node starts is read as well', () => {
+test('a change during startup is picked up', () => {
   const { told, look } = watched((certs) => writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost'));
   look();
   expect(told).toEqual(['certificatesRead']);
 });
 
-test('a list of the denied that is there and cannot be read is not an empty one', () => {
+test('an unreadable deny list is not treated as empty', () => {
   const { certs, told, used, look } = watched();
   writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost');
   look();
@@ -128,7 +128,7 @@ test('a list of the denied that is there and cannot be read is not an empty one'
   expect(used()).toBe(1);
 });
 
-test('who is denied is, whatever is wrong with the other files, and nobody is let in for it', () => {
+test('the deny list takes effect even if other files are broken, and no extra client is admitted', () => {
   const { certs, told, denied, look } = watched();
   const [first, second] = ['kvorum://shop/user/first', 'kvorum://shop/user/second'];
   writeFileSync(join(certs, 'denied'), first);
@@ -143,18 +143,18 @@ test('who is denied is, whatever is wrong with the other files, and nobody is le
   expect(denied).toEqual([first, second]);
 });
 
-test('the certificate of another node is not taken, and what to do is no circle', () => {
+test('the certificate of another node is rejected, with advice that works', () => {
   const { certs } = watched();
   for (const end of ['crt', 'key'])
     copyFileSync(join(certs, `node-n1.${end}`), join(certs, `node-n2.${end}`));
   const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
-  // While the file is there, kvorum cert node refuses to make another one, and renew to sign this one.
+  // While the file exists, `kvorum cert node` refuses to issue another, and `renew` refuses to sign this one.
   const words =
     /node-n2.crt belongs to kvorum:\/\/shop\/node\/n1, but this is node n2: .*remove the file and its key/;
   expect(() => loadTlsPolicy(tls, 'n2', Date.now(), undefined)).toThrow(words);
 });
 
-test('the authorities that are trusted are told apart, for the metrics', () => {
+test('the trusted CAs have distinct labels in the metrics', () => {
   const { certs, own, look } = watched();
   const before = own.authorities.map(({ label }) => label);
   const next = authorityOf();
@@ -164,7 +164,7 @@ test('the authorities that are trusted are told apart, for the metrics', () => {
   expect(own.authorities[1]?.leftMs).toBeGreaterThan(29 * dayMs);
 });
 
-test('the log warns once each 30, 7 and 1 days before the end, the status in the last week', () => {
+test('the log warns once at 30, 7 and 1 days before expiry, and the status during the last week', () => {
   const { told, own, leave } = watched();
   const ends = (days: string): string => `the certificate of this node expires in ${days} days`;
   for (const [days, isWarned, trouble] of [
@@ -179,7 +179,7 @@ test('the log warns once each 30, 7 and 1 days before the end, the status in the
     leave(days);
     expect([days, told.splice(0), own.trouble]).toEqual([days, isWarned ? ['certificateEnds'] : [], trouble]);
   }
-  // Of what was read anew it warns anew.
+  // The warnings restart after a reload.
   own.read();
   leave(30);
   expect(told).toEqual(['certificatesRead', 'certificateEnds']);

@@ -1,4 +1,4 @@
-// A member's data folder in memory, with stores whose batches, names and removals are durable when done.
+// A member's data directory in memory, with stores whose operations are durable once they complete.
 
 import { expect } from 'vitest';
 import type { Done } from '../../src/base/env.js';
@@ -22,11 +22,11 @@ import type { Formation } from '../../src/wire/commands/entry-codec.js';
 import { MemoryStore, type StoreSnapshot } from '../storage/memory-store.js';
 import { World } from '../storage/wal-world.js';
 
-/** Stores in memory whose batches, names and removals are durable when done. */
+/** In-memory stores whose batches, creations and removals are durable once they complete. */
 export class MemoryStores implements Stores {
   readonly contents = new Map<string, StoreSnapshot>();
   readonly damaged = new Set<string>();
-  /** Fails the next opening, or the next removal. */
+  /** Fails the next open, or the next removal. */
   openError: Error | undefined;
   removeError: Error | undefined;
   private readonly defer: (callback: () => void) => void;
@@ -46,7 +46,7 @@ export class MemoryStores implements Stores {
     this.defer(() => done(store === undefined ? error : undefined, store));
   }
 
-  /** The store, whose contents are there to be opened again once it is closed. */
+  /** Wraps the store so that its contents can be reopened after it is closed. */
   private kept(name: string, store: MemoryStore): MemoryStore {
     const close = store.close.bind(store);
     store.close = (done) => {
@@ -77,7 +77,7 @@ export class MemoryStores implements Stores {
   }
 }
 
-/** A store of which this is all. `members`: who they were then. */
+/** The contents of a minimal store at an applied index, with `members` as its membership. */
 export const appliedAt = (
   appliedIndex: number,
   term: number,
@@ -113,12 +113,12 @@ export class PairBench {
     this.formation = { clusterId: 'c'.repeat(32), members, formatLevel: 1 };
   }
 
-  /** As earlier builds wrote it, without `namesPair`. */
+  /** The cluster record as earlier builds wrote it, without `namesPair`. */
   get record(): FormationRecord {
     return { state: 'formed', formation: this.formation, secret: new ClusterSecret(new Uint8Array(32)) };
   }
 
-  /** `last`: the payload of the last entry, which has commands then. */
+  /** If `last` is given, the last entry is a command entry with that payload. */
   static fresh(seed: number, last?: Uint8Array, currentTerm = 4): PairBench {
     const bench = new PairBench(new World(seed));
     const { clusterId } = bench.formation;
@@ -144,7 +144,7 @@ export class PairBench {
     return { env, nodeId: 'n1', config: { ...defaultNodeConfig, wal }, software, onFailure, stores };
   }
 
-  /** What a power cut now leaves. */
+  /** The state that a power cut would leave now. */
   afterPowerCut(seed: number): PairBench {
     const world = this.world.afterPowerCut(new Prng(seed));
     const { timers } = world.options();
@@ -154,7 +154,7 @@ export class PairBench {
     );
   }
 
-  /** The next start: what is in use, opened, after what is not in use was removed. */
+  /** Restarts: removes unused stores and logs, and opens the current ones. */
   restart(): { current: Current; found: OpenedFolder } {
     const folder = openFolder(this.options);
     let found: OpenedFolder | undefined;
@@ -169,7 +169,7 @@ export class PairBench {
     return { current: folder.current, found };
   }
 
-  /** In words: what is in use, from where the log goes on, and what was promised. */
+  /** Describes the current store and log, the log's range, and the hard state. */
   describe(): string {
     const { current, found } = this.restart();
     const inUse = `${current.store} ${current.log}${current.catchingUp ? ' catching up' : ''}`;

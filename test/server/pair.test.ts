@@ -1,5 +1,5 @@
-// Store and log replaced together, by an install or a repair: after a power cut at any step there is the old
-// pair or the new one, and both open.
+// A snapshot install or a repair replaces store and log together. After a power cut at any step, either the
+// old storage or the new one exists, and opens.
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -20,7 +20,7 @@ import { isNoSpace } from '../../src/storage/disk/no-space.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { appliedAt, PairBench } from './pair-world.js';
 
-/** Runs `change` with a power cut after each step of it; returns what the starts after that found. */
+/** Runs `change` with a power cut after each step, and returns what the restarts found. */
 function found(prepare: (bench: PairBench) => void, change: (bench: PairBench) => void): Set<string> {
   const all = new Set<string>();
   for (let seed = 1; seed <= 10; seed++) {
@@ -29,7 +29,7 @@ function found(prepare: (bench: PairBench) => void, change: (bench: PairBench) =
     const cut = (): void => {
       const left = bench.afterPowerCut(seed * 7_919 + all.size);
       const words = left.describe();
-      // And once more: what the start itself did, and what it left, is the same for the next one.
+      // A second power cut and restart must find the same state.
       expect(left.afterPowerCut(seed).describe()).toBe(words);
       all.add(words);
     };
@@ -45,11 +45,11 @@ function found(prepare: (bench: PairBench) => void, change: (bench: PairBench) =
 
 const old = 'db wal: applied 5, log 0/0..8, term 4 vote n3';
 
-describe('a snapshot that is installed', () => {
+describe('a snapshot install', () => {
   const staged = { storeName: 'db-2', index: 90, term: 6 };
   const arrived = (bench: PairBench): void => void bench.stores.contents.set('db-2', appliedAt(90, 6));
 
-  /** `lastTerm`: what the member says when it ends, which is `ending`. */
+  /** `lastTerm` is the member's term when it stops, at which point `ending` runs. */
   function install(
     bench: PairBench,
     currentTerm: number,
@@ -78,26 +78,26 @@ describe('a snapshot that is installed', () => {
     return ended?.kind;
   }
 
-  it('is there in whole or not at all, with the promises of the member', () => {
+  it('is atomic, and keeps the hard state of the member', () => {
     const states = found(arrived, (bench) => void install(bench, 8, () => true));
     const after = 'db-2 wal-2: applied 90, log 90/6..90, term 8 vote n3';
     expect([...states].sort()).toEqual([`at last ${after}`, old].sort());
   });
 
-  it('brings the member into the term of its last entry', () => {
+  it('advances the member to the term of its last entry', () => {
     const states = found(arrived, (bench) => void install(bench, 4, () => true));
     expect([...states]).toContain('at last db-2 wal-2: applied 90, log 90/6..90, term 6 vote undefined');
   });
 
-  it('keeps what a member promised on its way out', () => {
+  it('keeps a hard state that changed while the replica was stopping', () => {
     const bench = PairBench.fresh(1);
     arrived(bench);
     expect(install(bench, 8, () => true, 9)).toBe('installed');
     expect(bench.describe()).toBe('db-2 wal-2: applied 90, log 90/6..90, term 9 vote n3');
   });
 
-  it('is given up when the disk is full, and the member goes on', () => {
-    // From no byte to nearly all that the new log and the file that names it take.
+  it('is aborted when the disk is full, and the member keeps running', () => {
+    // From no free space to almost enough for the new log and the file that points to it.
     for (const spareBytes of [0, 40_000, 65_536, 65_600]) {
       const bench = PairBench.fresh(1);
       arrived(bench);
@@ -111,7 +111,7 @@ describe('a snapshot that is installed', () => {
     }
   });
 
-  it('needs no more room once the member was ended', () => {
+  it('needs no more disk space once the replica has stopped', () => {
     const bench = PairBench.fresh(1);
     arrived(bench);
     const full = (): void => void (bench.world.disk.capacityBytes = 0);
@@ -119,21 +119,22 @@ describe('a snapshot that is installed', () => {
     expect(bench.describe()).toBe('db-2 wal-2: applied 90, log 90/6..90, term 8 vote n3');
   });
 
-  it('leaves a member that catches up catching up', () => {
+  it('keeps a recovering member in recovery', () => {
     const bench = PairBench.fresh(1);
     arrived(bench);
     const damage = { what: 'log', name: 'wal', message: 'bad' } as const;
     writeNote(bench.world.disk, damage);
     rebuild(bench, damage, true);
     install(bench, 8, () => true);
-    // The repair took the other log, so the install takes the first name again: the note is not about it.
+    // The repair switched to the other log, so the install reuses the first name. The corruption marker does
+    // not apply to it.
     expect(bench.describe()).toBe('db-2 wal catching up: applied 90, log 90/6..90, term 8 vote n3');
   });
 
-  it('is refused when the log holds what it ends with', () => {
+  it('is rejected if the log already has its last entry', () => {
     const bench = PairBench.fresh(1);
     const refused: SnapshotFrame[] = [];
-    // Committed through 5, with entries of term 3 behind that.
+    // Committed through 5, with entries of term 3 after that.
     const raft = { commitIndex: 5, termAt: (index: number) => (index <= 8 ? 3 : undefined) };
     const { receiver } = new Installer(bench.options, {
       running: () => ({ current: firstCurrent, replica: { raft } }),
@@ -146,7 +147,7 @@ describe('a snapshot that is installed', () => {
     expect(refused).toHaveLength(1);
   });
 
-  it('is removed when the log got there by itself, before or after the store was opened', () => {
+  it('is discarded if the log caught up, before or after the store was opened', () => {
     for (const answers of [[false], [true, false]]) {
       const bench = PairBench.fresh(1);
       arrived(bench);
@@ -156,7 +157,7 @@ describe('a snapshot that is installed', () => {
     }
   });
 
-  it('is removed when it does not open, and the member goes on', () => {
+  it('is discarded if its store does not open, and the member keeps running', () => {
     const bench = PairBench.fresh(1);
     arrived(bench);
     bench.stores.damaged.add('db-2');
@@ -164,7 +165,7 @@ describe('a snapshot that is installed', () => {
     expect(bench.describe()).toBe(old);
   });
 
-  it('ends no member when the disk refuses to open or to remove it', () => {
+  it('does not stop the member when its store can be neither opened nor removed', () => {
     const bench = PairBench.fresh(1);
     arrived(bench);
     bench.stores.openError = new KvorumError('DISK', 'the store db-2 cannot be opened: ENOSPC');
@@ -175,7 +176,7 @@ describe('a snapshot that is installed', () => {
   });
 });
 
-it('spares that a crash has left are gone before the store, which needs room, is opened', () => {
+it('spare segments left by a crash are removed before the store, which needs space, is opened', () => {
   const { options } = PairBench.fresh(1);
   const spare = `${firstCurrent.log}/0000000007.spare`;
   options.env.disk.openSync(spare, { create: true }).closeSync();
@@ -183,7 +184,7 @@ it('spares that a crash has left are gone before the store, which needs room, is
   expect(options.env.disk.existsSync(spare)).toBe(false);
 });
 
-/** Whether there was room for it. */
+/** Returns whether the disk had space for the repair. */
 function rebuild(bench: PairBench, damage: Damage, hasStore: boolean): boolean {
   const { current } = openFolder(bench.options);
   const { formation } = bench;
@@ -200,8 +201,8 @@ function rebuild(bench: PairBench, damage: Damage, hasStore: boolean): boolean {
   return outcome === 'rebuilt';
 }
 
-describe('a damaged disk that is repaired', () => {
-  it('keeps its store when the log is damaged, and promises nothing it may have forgotten', () => {
+describe('the repair of a corrupt disk', () => {
+  it('keeps the store when the log is corrupt, and makes no promise that it may have forgotten', () => {
     const damage = { what: 'log', name: 'wal', message: 'bad' } as const;
     const prepare = (bench: PairBench): void => writeNote(bench.world.disk, damage);
     const states = found(prepare, (bench) => void rebuild(bench, damage, true));
@@ -209,11 +210,11 @@ describe('a damaged disk that is repaired', () => {
     expect([...states].sort()).toEqual([`at last ${after}`, 'db wal: damaged log'].sort());
   });
 
-  it('begins with an empty store and the formation when the store is damaged', () => {
+  it('starts with an empty store and the bootstrap entry when the store is corrupt', () => {
     const damage = { what: 'store', name: 'db', message: 'bad' } as const;
     const prepare = (bench: PairBench): void => {
       bench.stores.damaged.add('db');
-      // A part of a snapshot is there: it is not the beginning of anything.
+      // A partial snapshot exists, and must not be used as a starting point.
       bench.stores.contents.set('db-2', appliedAt(90, 6));
     };
     const states = found(prepare, (bench) => void rebuild(bench, damage, false));
@@ -221,7 +222,7 @@ describe('a damaged disk that is repaired', () => {
     expect([...states].sort()).toEqual([`at last ${after}`, 'db wal: damaged store'].sort());
   });
 
-  it('waits for room on a full disk with nothing changed', () => {
+  it('waits for space on a full disk, with nothing changed', () => {
     for (const hasStore of [true, false]) {
       const bench = PairBench.fresh(1);
       const what = hasStore ? 'log' : 'store';
@@ -239,7 +240,7 @@ describe('a damaged disk that is repaired', () => {
     }
   });
 
-  it('is found at the start: a bad log, a log that is gone, a store that does not open, a note', () => {
+  it('is triggered at startup by a corrupt log, a missing log, a store that does not open, or a marker', () => {
     const flipped = PairBench.fresh(1);
     const bytes = flipped.world.disk.bytesOf('wal/0000000001.wal');
     bytes.writeUInt8(bytes.readUInt8(4_200) ^ 1, 4_200);
@@ -263,10 +264,10 @@ describe('a damaged disk that is repaired', () => {
   });
 });
 
-describe('a member whose history is not that of its cluster', () => {
+describe('a member whose history has diverged from its cluster', () => {
   const note = { what: 'history', name: 'wal', message: 'node n1 holds entry 8 as committed' } as const;
 
-  it('does not start before somebody has decided, and keeps all it has', () => {
+  it('keeps its data and does not start until an operator intervenes', () => {
     const bench = PairBench.fresh(1);
     writeNote(bench.world.disk, note);
     const left = bench.afterPowerCut(2);
@@ -278,7 +279,7 @@ describe('a member whose history is not that of its cluster', () => {
     expect(left.describe()).toBe(old);
   });
 
-  it('takes everything from the others once its log was removed, whenever the power is cut', () => {
+  it('recovers from the others once its log is removed, despite a power cut at any step', () => {
     const prepare = (bench: PairBench): void => {
       writeNote(bench.world.disk, note);
       for (const name of bench.world.disk.listSync('wal')) bench.world.disk.removeSync(`wal/${name}`);
@@ -291,8 +292,8 @@ describe('a member whose history is not that of its cluster', () => {
   });
 });
 
-describe('what is not in use', () => {
-  it('is not guessed at: without current.json nothing is removed', () => {
+describe('unused stores and logs', () => {
+  it('are not removed if current.json is missing', () => {
     const bench = PairBench.fresh(1);
     for (const name of ['db-2', 'db-3']) bench.stores.contents.set(name, []);
     bench.world.disk.openSync('wal-2/0000000001.wal', { create: true });
@@ -300,12 +301,12 @@ describe('what is not in use', () => {
     expect(() => bench.describe()).toThrow(/current\.json is missing from the data directory/);
     expect([...bench.stores.contents.keys()].sort()).toEqual(['db', 'db-2', 'db-3']);
     expect(bench.world.disk.listSync('wal-2')).toEqual(['0000000001.wal']);
-    // Earlier builds wrote it with the first change only.
+    // Earlier builds wrote it only at the first replacement.
     writeFormationRecord(bench.world.disk, bench.record);
     expect(bench.describe()).toBe(old);
   });
 
-  it('is removed at the start, but for the store that a snapshot arrives in', () => {
+  it('are removed at startup, except the snapshot staging store', () => {
     const bench = PairBench.fresh(1);
     for (const name of ['db-2', 'db-3', 'db-7']) bench.stores.contents.set(name, []);
     bench.world.disk.openSync('wal-2/unfinished.tmp', { create: true });

@@ -1,4 +1,4 @@
-// Node n1 and the links of its peers, in the test's hands.
+// Node n1 with peer links that the test controls.
 
 import { expect } from 'vitest';
 import type { LinkId, Network } from '../../src/base/env.js';
@@ -46,7 +46,6 @@ export function emptySide(nodeId: string): OwnSide {
 
 export const nonceOf = (number: number): Uint8Array => new Uint8Array(32).fill(number);
 
-/** Node n1 with its links in the test's hands. */
 export class Bench {
   readonly sent: { readonly link: LinkId; readonly frame: PeerFrame }[] = [];
   readonly closed: LinkId[] = [];
@@ -133,7 +132,7 @@ export class Bench {
     this.peers.receive(link, encodePeerFrames(frames));
   }
 
-  /** What this node has sent on the link since it was asked last. */
+  /** The frames that this node has sent on the link since the last call. */
   take(link: LinkId): PeerFrame[] {
     const frames = this.sent.filter((sent) => sent.link === link).map(({ frame }) => frame);
     for (let i = this.sent.length - 1; i >= 0; i--) if (this.sent[i]?.link === link) this.sent.splice(i, 1);
@@ -145,7 +144,7 @@ export class Bench {
     return found?.kind === 'hello' ? found : expect.unreachable();
   }
 
-  /** A link that a member opens, up to its proof. */
+  /** Runs a member's handshake on an inbound link, through its proof. */
   proveOn(link: LinkId, side = memberSide('n2')): void {
     const hello = helloOf(side, 'n1', nonceOf(100 + link));
     this.receive(link, hello);
@@ -159,7 +158,7 @@ export class Bench {
     this.proveOn(link, side);
   }
 
-  /** A member answers on a link that this node opens. */
+  /** Runs a member's handshake on an outbound link. */
   dial(link: LinkId, side = memberSide('n2')): void {
     this.peers.dialed(link, side.nodeId);
     const dialer = this.hello(link);

@@ -1,5 +1,6 @@
-// The links between members: nothing is told and nothing is heard before both sides have proved who they are;
-// who proves nothing replaces nothing; a newer process of a member does at once. Then what a member may send.
+// Peer links: nothing is revealed or accepted before both sides have authenticated, an unauthenticated link
+// replaces nothing, and a member's newer process replaces the older one immediately. Also what a member may
+// send.
 
 import { createHmac } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
@@ -36,8 +37,8 @@ const isTold = (value: unknown): string[] => {
   return words.filter((word) => text.includes(word));
 };
 
-describe('two members prove themselves', () => {
-  test('on a link that was accepted, and on one that was dialed', () => {
+describe('two members authenticate', () => {
+  test('on an inbound and on an outbound link', () => {
     const bench = new Bench();
     bench.accept(1);
     expect(bench.take(1).map(({ kind }) => kind)).toEqual(['proof']);
@@ -83,7 +84,7 @@ describe('two members prove themselves', () => {
     expect(new Set(all).size).toBe(all.length);
   });
 
-  test('with numbers that are drawn for each link', () => {
+  test('with fresh nonces for each link', () => {
     const bench = new Bench();
     const nonces: string[] = [];
     for (let link = 1; link <= 3; link++) {
@@ -97,10 +98,10 @@ describe('two members prove themselves', () => {
   });
 });
 
-describe('a stranger', () => {
+describe('an unauthenticated peer', () => {
   const stranger = memberSide('n2', {}, new ClusterSecret(new Uint8Array(32).fill(1)));
 
-  test('that dials learns nothing but a name and numbers, and is not heard', () => {
+  test('that dials learns only a node id and nonces, and its messages are ignored', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     const hello = helloOf(stranger, 'n1', nonceOf(100));
@@ -114,7 +115,7 @@ describe('a stranger', () => {
     expect(bench.heard).toEqual([]);
   });
 
-  test('that answers at the address of a member learns no more', () => {
+  test('that listens at the address of a member learns no more', () => {
     const bench = new Bench();
     bench.peers.dialed(1, 'n2');
     const dialer = bench.hello(1);
@@ -127,7 +128,7 @@ describe('a stranger', () => {
     expect(bench.up).toEqual([]);
   });
 
-  test('that answers without a proof is nobody', () => {
+  test('that responds without a proof is rejected', () => {
     const bench = new Bench();
     bench.peers.dialed(1, 'n2');
     bench.receive(1, helloOf(memberSide('n2'), 'n1', nonceOf(100)));
@@ -135,7 +136,7 @@ describe('a stranger', () => {
     expect(bench.closed).toEqual([1]);
   });
 
-  test('gets nowhere with the proof of the member that it talks to', () => {
+  test('cannot reflect the proof of the member that it talks to', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     const hello = helloOf(memberSide('n2'), 'n1', nonceOf(100));
@@ -143,7 +144,7 @@ describe('a stranger', () => {
     const { proof } = bench.hello(1);
     bench.receive(1, { kind: 'proof', ...memberSide('n2').claim, proof: proof ?? expect.unreachable() });
     expect(bench.closed).toEqual([1]);
-    // The number that this node drew for a link of its own, given back on another one.
+    // The nonce that this node generated for an outbound link, reflected on another link.
     bench.peers.dialed(2, 'n2');
     const own = bench.hello(2);
     bench.peers.accepted(3);
@@ -154,7 +155,7 @@ describe('a stranger', () => {
     expect(bench.sent).toEqual([]);
   });
 
-  test('gets nowhere with what a member said on an earlier link', () => {
+  test('cannot replay a handshake from an earlier link', () => {
     const bench = new Bench();
     const side = memberSide('n2');
     bench.peers.accepted(1);
@@ -170,7 +171,7 @@ describe('a stranger', () => {
     expect(bench.heard).toHaveLength(1);
   });
 
-  test('has no frame looked at, and replaces no link', () => {
+  test('has no frame processed, and replaces no link', () => {
     const bench = new Bench();
     bench.accept(1);
     const vote = { kind: 'requestVote', from: 'n2', to: 'n1', term: 9 } as const;
@@ -194,7 +195,7 @@ describe('a stranger', () => {
     expect(bench.received).toHaveLength(1);
   });
 
-  test('that asks for another node, or is none of the cluster, is told so without a word of it', () => {
+  test('that dials the wrong node or is not a member is rejected without learning about the cluster', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     bench.receive(1, helloOf(memberSide('n2'), 'n3', nonceOf(100)));
@@ -208,7 +209,7 @@ describe('a stranger', () => {
 });
 
 describe('a member', () => {
-  test('opens a newer link: the older one is not heard any more', () => {
+  test('that opens a newer link is ignored on the older one', () => {
     const bench = new Bench();
     bench.accept(1);
     bench.accept(2);
@@ -219,7 +220,7 @@ describe('a member', () => {
     expect(bench.received).toHaveLength(1);
   });
 
-  test('whose older link proves itself late keeps its newer one', () => {
+  test('whose older link authenticates late keeps its newer one', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     bench.accept(2);
@@ -227,7 +228,7 @@ describe('a member', () => {
     expect(bench.closed).toEqual([1]);
   });
 
-  test('has restarted: nothing of the earlier process is heard or spoken to, at once', () => {
+  test('that restarts has all links of its earlier process closed immediately', () => {
     const bench = new Bench();
     bench.dial(1, claims('b'));
     bench.accept(2, claims('b'));
@@ -237,7 +238,7 @@ describe('a member', () => {
     expect(bench.heard.every(({ hasLost }) => !hasLost)).toBe(true);
   });
 
-  test('has lost its data: that is taken back once, however it says so', () => {
+  test('that lost its data has its acknowledgements retracted once, however often it reports that', () => {
     const bench = new Bench();
     bench.accept(1, claims('b'));
     bench.accept(2, claims('d', true));
@@ -246,7 +247,7 @@ describe('a member', () => {
     expect(bench.heard.map(({ hasLost }) => hasLost)).toEqual([false, true, false, false]);
   });
 
-  test('leaves nothing of its earlier processes to be heard, whatever comes late', () => {
+  test('has late messages from its earlier processes ignored', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     bench.accept(2, claims('b'));
@@ -256,7 +257,7 @@ describe('a member', () => {
     expect(bench.heard).toHaveLength(2);
   });
 
-  test('that runs twice is told so, and heard where its address is', () => {
+  test('that runs twice is notified, and the process at its address is accepted', () => {
     const bench = new Bench();
     bench.accept(1, claims('b'));
     bench.accept(2, claims('d'));
@@ -269,7 +270,7 @@ describe('a member', () => {
     expect(bench.closed).toEqual([1, 3, 2, 5]);
   });
 
-  test('of a level that does not fit is refused with the claim by which it finds out itself', () => {
+  test('at an incompatible level is rejected with a claim that shows it why', () => {
     const bench = new Bench();
     bench.verdict = { kind: 'refusal', code: 'FORMAT', message: 'too old' };
     bench.accept(1);
@@ -278,7 +279,7 @@ describe('a member', () => {
     expect(bench.heard).toEqual([]);
   });
 
-  test('says what level it knows and where it comes from, as long as no other process of it is heard', () => {
+  test('has a known format level and source host while only one of its processes is connected', () => {
     const bench = new Bench();
     expect(bench.peers.formatLevelMaxOf('n2')).toBeUndefined();
     bench.dial(1, memberSide('n2', { formatLevelMax: 2 }));
@@ -289,7 +290,7 @@ describe('a member', () => {
     expect(bench.peers.formatLevelMaxOf('n2')).toBeUndefined();
   });
 
-  test('greets again when it cannot be reached: it may have moved', () => {
+  test('must repeat the handshake when it is unreachable, since it may have moved', () => {
     const bench = new Bench();
     bench.accept(1);
     bench.time.run(11_000);
@@ -304,7 +305,7 @@ describe('a member', () => {
     expect(bench.unreached).toEqual(['n2', 'n2']);
   });
 
-  test('has no vote from when it says that it lost what it had until it greets without', () => {
+  test('counts as catching up from the handshake that reports data loss until one that does not', () => {
     const bench = new Bench();
     bench.accept(1, memberSide('n2', { catchingUp: true }));
     expect(bench.peers.isCatchingUp('n2')).toBe(true);
@@ -312,7 +313,7 @@ describe('a member', () => {
     expect(bench.peers.isCatchingUp('n2')).toBe(false);
   });
 
-  test('speaks for itself alone, and does not greet twice', () => {
+  test('may not send under another id, or repeat the handshake on a link', () => {
     const bench = new Bench();
     bench.accept(1);
     bench.receive(1, { kind: 'raft', message: { kind: 'timeoutNow', from: 'n3', to: 'n1', term: 5 } });
@@ -323,7 +324,7 @@ describe('a member', () => {
     expect(bench.messages).toEqual([]);
   });
 
-  test('is not spoken to, or listened to, on the wrong link', () => {
+  test('has no messages sent or accepted on the wrong link', () => {
     const bench = new Bench();
     bench.dial(1);
     bench.receive(1, cursor);
@@ -340,7 +341,7 @@ describe('a term', () => {
     };
   };
 
-  test('far above all that is known is not followed', () => {
+  test('far above all known terms is rejected', () => {
     const bench = new Bench();
     bench.accept(1);
     bench.receive(1, beat(5 + termJumpMax), beat(5 + 2 ** 40));
@@ -349,7 +350,7 @@ describe('a term', () => {
     expect(bench.events).toContain('termRefused');
   });
 
-  test('is followed, however far, when the member greets with it', () => {
+  test('of any size is accepted if the member states it in its handshake', () => {
     const bench = new Bench();
     const term = 2 ** 45;
     bench.accept(1, memberSide('n2', { currentTerm: term }));
@@ -358,7 +359,7 @@ describe('a term', () => {
     expect(bench.closed).toEqual([]);
   });
 
-  test('is measured by what this node knows by now', () => {
+  test('is compared with the current term of this node', () => {
     const bench = new Bench();
     bench.accept(1);
     bench.receive(1, beat(6));
@@ -371,7 +372,7 @@ describe('a term', () => {
 describe('a node without a cluster', () => {
   const empty = emptySide('n2');
 
-  test('is known by what answers at its address, until that is gone', () => {
+  test('is known through the outbound link to its address, until that closes', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
     bench.peers.accepted(1);
@@ -382,7 +383,7 @@ describe('a node without a cluster', () => {
     expect(bench.empties).toEqual(['n2']);
     bench.time.run(60_000);
     expect(bench.closed).toEqual([]);
-    // With another certificate the network opens a second link, and closes the first one then.
+    // After a certificate change, the network opens a second link before it closes the first.
     bench.peers.dialed(3, 'n2');
     bench.peers.closed(2);
     expect(bench.empties).toEqual([]);
@@ -392,7 +393,7 @@ describe('a node without a cluster', () => {
     expect(bench.empties).toEqual([]);
   });
 
-  test('is told of the cluster at its address, with what came from there, and nowhere else', () => {
+  test('gets the bootstrap record only at its address, with its nonces echoed', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
     bench.receive(1, helloOf(empty, 'n1', nonceOf(100)));
@@ -404,7 +405,7 @@ describe('a node without a cluster', () => {
     expect(told?.kind === 'formation' && [...(told.echoes[0] ?? [])]).toEqual([...nonceOf(100)]);
   });
 
-  test('believes who has heard from it at its address', () => {
+  test('accepts a bootstrap record only if it echoes its nonce', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
     const frame = (echoes: Uint8Array[]): PeerFormation => {
@@ -417,7 +418,7 @@ describe('a node without a cluster', () => {
     bench.receive(2, helloOf(memberSide('n2'), 'n1', nonceOf(100)));
     bench.receive(2, frame([nonceOf(100), nonceOf(50)]));
     expect(bench.closed).toEqual([2]);
-    // What was sent to n2 says nothing of n3.
+    // The nonce sent to n2 proves nothing about n3.
     bench.peers.accepted(3);
     bench.receive(3, helloOf(memberSide('n3'), 'n1', nonceOf(100)));
     bench.receive(3, frame([nonce]));
@@ -428,7 +429,7 @@ describe('a node without a cluster', () => {
     expect(bench.told).toHaveLength(1);
   });
 
-  test('hears who turns it away', () => {
+  test('is notified when a peer rejects it', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
     bench.peers.dialed(1, 'n2');
@@ -437,7 +438,7 @@ describe('a node without a cluster', () => {
     expect(bench.closed).toEqual([1]);
   });
 
-  test('gets no frame of a sending, and may send none', () => {
+  test('can neither receive nor send snapshot frames', () => {
     const bench = new Bench();
     bench.peers.dialed(1, 'n2');
     bench.receive(1, helloOf(empty, 'n1', nonceOf(100)));
@@ -450,8 +451,8 @@ describe('a node without a cluster', () => {
   });
 });
 
-describe('a frame of a sending', () => {
-  test('is sent at once and alone, when the link is proved', () => {
+describe('a snapshot frame', () => {
+  test('is sent immediately in its own message, if the link is authenticated', () => {
     const bench = new Bench();
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
     bench.dial(1);
@@ -466,7 +467,7 @@ describe('a frame of a sending', () => {
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
   });
 
-  test('closes the link when it breaks the rules', () => {
+  test('closes the link if it violates the protocol', () => {
     const bench = new Bench();
     bench.accept(1);
     bench.onSnapshot = () => {

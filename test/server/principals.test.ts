@@ -1,5 +1,5 @@
-// In whose name writes go into the log: the leader and all others must read the same name, and a node that
-// cannot tell yet whether there are names must not send a write without its own.
+// Principals in the log. The leader and all other members must see the same principal, and a node that does
+// not know yet whether principals are logged must not propose a write without one.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -39,8 +39,8 @@ function batchesOf(formatLevel: number, writes: readonly PendingWrite[]): Batch[
   return batches;
 }
 
-describe('writes on their way into the log', () => {
-  test('have the names of their callers, which the leader applies as everybody reads them', () => {
+describe('proposed writes', () => {
+  test('carry the principal of their caller, identically on the leader and in the log', () => {
     const [batch] = batchesOf(level, [writeOf(anonymous), writeOf(ada)]);
     const own = batch?.writes.map((write) => write.command);
     expect(own?.map(({ principal }) => principal)).toEqual([undefined, 'kvorum://shop/user/ada']);
@@ -48,21 +48,21 @@ describe('writes on their way into the log', () => {
     expect(JSON.stringify(read)).toBe(JSON.stringify(own));
   });
 
-  test('have none below the level of names', () => {
+  test('carry no principal below the format level that supports it', () => {
     const write = writeOf(ada);
     const [batch] = batchesOf(level - 1, [write]);
     expect(batch?.payload).toEqual(encodeEntryPayload(times, level - 1, [write.bytes]));
     expect(batch?.writes[0]?.command.principal).toBeUndefined();
   });
 
-  test('are what they were where nobody has a name, and nothing is made for them', () => {
+  test('are unchanged and not copied for anonymous callers', () => {
     const write = writeOf(anonymous);
     const [batch] = batchesOf(level, [write]);
     expect(batch?.writes[0]).toBe(write);
     expect(batch?.payload).toEqual(encodeEntryPayload(times, level, [write.bytes]));
   });
 
-  test('go into entries that have room for their names too', () => {
+  test('are packed into entries with space for their principals', () => {
     // Four fit by their bytes alone.
     const value = 'x'.repeat(entryLimits.bytesMax / 4 - 80);
     const writes = (principal: Principal): PendingWrite[] =>
@@ -79,7 +79,7 @@ describe('a new leader that has not applied all that was committed', () => {
   const refusal = (principal: Principal, formatLevel: number, isNewest: boolean): string | undefined =>
     refuseUnnamed({ principal }, formatLevel, isNewest, thisSoftware)?.code;
 
-  test('takes no write of somebody with a name while its own level knows no names', () => {
+  test('rejects authenticated writes while its own level has no principals', () => {
     expect(refusal(ada, level - 1, false)).toBe('UNAVAILABLE');
     expect(refusal(ada, level - 1, true)).toBeUndefined();
     expect(refusal(ada, level, false)).toBeUndefined();
@@ -97,7 +97,7 @@ describe('a write that is denied', () => {
   const underLease = { kind: 'put', key: 'a', value: bytes('1'), leaseId: 5 } as const;
   const transaction = { kind: 'transaction', compare: [], success: [put('b', '1'), underLease], failure: [] };
 
-  test('for its session says that earlier copies are another matter', () => {
+  test('for its session has an unknown outcome, because of earlier attempts', () => {
     const unknown = { kind: 'error', code: 'DENIED', outcome: 'unknown' };
     const keep = { kind: 'keepLeases', leaseIds: [5] } as const;
     for (const operation of [put('a', '1'), keep, transaction as ClientOperation]) {
@@ -118,7 +118,7 @@ describe('a write that is denied', () => {
     expect(answerTo(transaction as ClientOperation, refused)).toMatchObject({ ...none, message });
   });
 
-  test('is an error that is not worth trying again', () => {
+  test('is not retryable', () => {
     expect(new KvorumError('DENIED', 'x').retryable).toBe(false);
   });
 });
@@ -128,7 +128,7 @@ describe('leases', () => {
   const bob = principalOf({ cluster: 'shop', kind: 'user', name: 'bob' });
   const ownerOf = (principal: Principal): string | undefined =>
     principal === anonymous ? undefined : principal.name;
-  // More of others than are looked at at once, and in between.
+  // Interleaved with more leases of other principals than fit in one batch.
   for (let id = 1; id <= 3_000; id++) {
     const owner = id % 1_500 === 0 ? ada : id % 1_000 === 0 ? anonymous : bob;
     table.grant(id, 1_000, 0, ownerOf(owner));
@@ -146,7 +146,7 @@ describe('leases', () => {
     }
   };
 
-  test('are listed for those who may use them, whatever the pages', () => {
+  test('are listed for the principals that may use them, at any page size', () => {
     for (const limit of [1, 2, 10_000]) {
       expect(listed(ada, limit)).toEqual([1_000, 1_500, 2_000, 3_000]);
       expect(listed(anonymous, limit)).toEqual([1_000, 2_000]);
@@ -154,7 +154,7 @@ describe('leases', () => {
     expect(listed(bob, 10_000)).toHaveLength(2_998);
   });
 
-  test('of others show no keys', () => {
+  test('of other principals do not reveal their keys', () => {
     const keysOf = (leaseId: number, principal: Principal): unknown =>
       leaseKeysAnswer(state, { leaseId, after: '', limit: 9 } as LeaseKeysRequest, principal)?.keys;
     expect(keysOf(1_500, ada)).toEqual([{ key: 'k' }]);

@@ -4,7 +4,7 @@ import { Readiness, type ReadinessContext } from '../../src/server/replica/readi
 
 const windowMs = 2_000;
 
-/** Readiness over a member whose rounds end when the test says so. */
+/** The readiness check of a member whose ReadIndex rounds the test completes. */
 function world() {
   const state = { now: 10_000, leaderId: 'n1' as string | undefined, commitIndex: 5, appliedIndex: 5 };
   const asked: number[] = [];
@@ -48,7 +48,7 @@ function world() {
 }
 
 describe('a node is ready', () => {
-  test('when a round is confirmed and applied; all who ask share one', () => {
+  test('when a round is confirmed and applied, and concurrent checks share the round', () => {
     const { ask, asked, confirm, told, timers } = world();
     ask();
     ask();
@@ -58,7 +58,7 @@ describe('a node is ready', () => {
     expect(timers.size).toBe(0);
   });
 
-  test('for an election timeout after the round began, and asks again then', () => {
+  test('for an election timeout after the round began, and then needs a new round', () => {
     const { ask, asked, confirm, told, pass } = world();
     ask();
     confirm(5);
@@ -70,7 +70,7 @@ describe('a node is ready', () => {
     expect([asked.length, told.length]).toEqual([2, 2]);
   });
 
-  test('only when what was confirmed is applied here', () => {
+  test('only when the confirmed index is applied locally', () => {
     const { ask, confirm, told, state, readPoints } = world();
     ask();
     confirm(9);
@@ -85,7 +85,7 @@ describe('a node is ready', () => {
 });
 
 describe('a node is not ready', () => {
-  test('without a leader, at once', () => {
+  test('without a leader, and reports that immediately', () => {
     const { ask, told, state, asked } = world();
     state.leaderId = undefined;
     ask();
@@ -93,7 +93,7 @@ describe('a node is not ready', () => {
     expect(asked).toEqual([]);
   });
 
-  test('when nobody confirms in time, or what was confirmed is not applied in time', () => {
+  test('when a round is not confirmed or not applied in time', () => {
     const silent = world();
     silent.ask();
     silent.pass(windowMs);
@@ -105,7 +105,7 @@ describe('a node is not ready', () => {
     expect(behind.told[0]).toMatch(/has applied index 5, but a read now needs 12/);
   });
 
-  test('far behind what it knows to be committed, fresh round or not', () => {
+  test('when apply lags far behind the commit index, even with a fresh round', () => {
     const { ask, told, state, confirm } = world();
     ask();
     confirm(5);
@@ -114,12 +114,12 @@ describe('a node is not ready', () => {
     expect(told[1]).toMatch(/4995 committed entries are not applied/);
   });
 
-  test('by a round that took too long: another one decides', () => {
+  test('on the basis of a round that took too long, so another round decides', () => {
     const { ask, asked, told, state, readiness, pass, confirm } = world();
     ask();
     pass(windowMs / 2);
     ask();
-    // The first asked in vain; the second still waits when the old round is confirmed.
+    // The first check has timed out. The second still waits when the old round is confirmed.
     pass(windowMs / 2 + 1);
     expect(told).toHaveLength(1);
     confirm(state.appliedIndex);
@@ -129,7 +129,7 @@ describe('a node is not ready', () => {
     readiness.halt();
   });
 
-  test('while leadership changes under its rounds, and when it stops', () => {
+  test('while leadership changes during its rounds, or when it stops', () => {
     const { ask, asked, told, confirm, readiness, readPoints } = world();
     ask();
     readPoints.fail(asked);

@@ -6,12 +6,12 @@ import { FakeCaller } from './clients-world.js';
 
 type Counted = (error: undefined, counted: { revision: number; count: number }) => void;
 
-/** Reads over a state machine whose counts end when the test says so. */
+/** Reads over a state machine whose counts the test completes. */
 function world() {
   const open: Counted[] = [];
   const deferred: (() => void)[] = [];
   const answered: { requestId: number; kind: string }[] = [];
-  /** What all callers are answered goes into one list. */
+  /** The responses to all callers go into one list. */
   const newCaller = (): FakeCaller => {
     const caller = new FakeCaller();
     caller.answer = ({ requestId, kind }) => void answered.push({ requestId, kind });
@@ -83,13 +83,13 @@ function count(requestId: number, change: Partial<CountRequest> = {}): CountRequ
 }
 
 describe('reads', () => {
-  test('a scan that waits for a place gets it also when those before it were given up', () => {
+  test('a queued scan starts even when those before it were cancelled', () => {
     const { reads, newCaller, open, answered, settle } = world();
     const [leaving, staying] = [newCaller(), newCaller()];
     for (let id = 1; id <= 200; id++) reads.submit(leaving, count(id));
     reads.submit(staying, count(1_000));
     settle();
-    // So many of one caller, and the other has its turn.
+    // One caller's limit, plus one of the other caller.
     expect(open.length).toBe(5);
     for (let id = 1_001; id <= 1_003; id++) reads.submit(staying, count(id));
     settle();
@@ -107,20 +107,20 @@ describe('reads', () => {
     expect(reads.pendingReads).toBe(0);
   });
 
-  test('reads of one connection that wait for a revision leave places to others', () => {
+  test('the reads of one connection that wait for a revision leave slots for others', () => {
     const { reads, newCaller, answered, settle } = world();
     const [greedy, modest] = [newCaller(), newCaller()];
     for (let id = 1; id <= 300; id++) reads.submit(greedy, count(id, { minRevision: 100 }));
     for (let id = 1_001; id <= 1_010; id++) reads.submit(modest, count(id, { minRevision: 100 }));
     settle();
     expect(answered.map(({ requestId }) => requestId)).toEqual(Array.from({ length: 44 }, (_, i) => 257 + i));
-    // They are looked at again, and are no more than before.
+    // They are rechecked, and their number does not grow.
     reads.reached(1);
     settle();
     expect(answered.length).toBe(44);
   });
 
-  test('reads go elsewhere when this node stays behind what they need', () => {
+  test('are rejected for another node when this one stays behind their read index', () => {
     const { reads, newCaller, answered, asked, settle, pass } = world();
     const read = (id: number): void => {
       reads.submit(newCaller(), linearizable(id, 60_000));
@@ -142,7 +142,7 @@ describe('reads', () => {
     expect(reads.pendingReads).toBe(0);
   });
 
-  test('reads go elsewhere when no leader confirms them to this node', () => {
+  test('are rejected for another node when no leader confirms them', () => {
     const { reads, newCaller, answered, asked, settle, pass } = world();
     const read = (id: number): void => {
       reads.submit(newCaller(), linearizable(id, 60_000));
@@ -153,7 +153,7 @@ describe('reads', () => {
     read(2);
     pass(2_050);
     expect(answered).toEqual([{ requestId: 1, kind: 'error' }]);
-    // Too late: it was answered. The other one is still in time, to be confirmed and then to be reached.
+    // Too late for the first, which was rejected. The other can still be confirmed and applied in time.
     reads.confirm([
       { requestId: asked[0] ?? 0, readIndex: 50 },
       { requestId: asked[1] ?? 0, readIndex: 50 },
@@ -166,7 +166,7 @@ describe('reads', () => {
     expect(reads.pendingReads).toBe(0);
   });
 
-  test('go elsewhere while there is time left to ask there', () => {
+  test('are rejected early enough to retry on another node', () => {
     const { reads, newCaller, answered, asked, pass } = world();
     reads.submit(newCaller(), linearizable(1, 1_000));
     reads.submit(newCaller(), linearizable(2, 20_000));
@@ -197,10 +197,10 @@ describe('reads', () => {
     expect(reads.pendingReads).toBe(0);
   });
 
-  describe('by a lease', () => {
+  describe('under a leader lease', () => {
     const counted = { revision: 7, count: 0 };
 
-    test('are answered without a round while it holds, and by one when it does not', () => {
+    test('skip the quorum round while the lease holds, and use one otherwise', () => {
       const { reads, newCaller, open, answered, asked, askedForLease, lease, settle } = world();
       const read = (id: number): void => {
         reads.submit(newCaller(), byLease(id));
@@ -220,7 +220,7 @@ describe('reads', () => {
       expect([answered.length, reads.leaseReads]).toEqual([2, 1]);
     });
 
-    test('are read again by a round when it ended before the answer could leave', () => {
+    test('are repeated with a quorum round if the lease expires before the response', () => {
       const { reads, newCaller, open, answered, asked, lease, settle } = world();
       lease.isHeld = true;
       reads.submit(newCaller(), byLease(1));
@@ -238,7 +238,7 @@ describe('reads', () => {
       expect([reads.leaseReads, reads.pendingReads]).toEqual([0, 0]);
     });
 
-    test('wait until everything is applied that was committed when they came', () => {
+    test('wait until everything committed at their arrival is applied', () => {
       const { reads, newCaller, open, lease, settle } = world();
       Object.assign(lease, { isHeld: true, readIndex: 5 });
       reads.submit(newCaller(), byLease(1));

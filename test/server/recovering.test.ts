@@ -1,4 +1,5 @@
-// What a member with a damaged disk must hear, which process of a peer is heard, and when it votes again.
+// Recovery from disk corruption: which members must report, which process of a peer is current, and when the
+// member votes again.
 
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -11,16 +12,16 @@ const three = ['n1', 'n2', 'n3'];
 const five = ['n1', 'n2', 'n3', 'n4', 'n5'];
 
 describe('a member that recovers', () => {
-  test('waits for every other member, and starts in the largest term it heard', () => {
+  test('waits for every other member, and starts in the highest reported term', () => {
     const recovering = new RecoveryRule({ nodeId: 'n2', voters: () => [three] });
     expect(recovering.missing).toEqual(['n1', 'n3']);
     expect(recovering.heard({ nodeId: 'n1', currentTerm: 9 })).toEqual({ kind: 'wait', missing: ['n3'] });
     expect(recovering.heard({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', floor: 9 });
   });
 
-  test('that does not vote waits for a majority, of whom one knows who was elected', () => {
+  test('as a learner waits for a majority, of which one knows who was elected', () => {
     const recovering = new RecoveryRule({ nodeId: 'n4', voters: () => [three] });
-    // It is to take the place of n2, which is lost.
+    // It is meant to replace n2, which is lost.
     expect(recovering.heard({ nodeId: 'n1', currentTerm: 5 })).toEqual({
       kind: 'wait',
       missing: ['n2', 'n3'],
@@ -35,7 +36,7 @@ describe('a member that recovers', () => {
     expect(joining.heard({ nodeId: 'n5', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 6 });
   });
 
-  test('counts nobody twice, and neither itself nor strangers', () => {
+  test('counts no member twice, and ignores itself and non-members', () => {
     const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [five] });
     for (const nodeId of ['n2', 'n2', 'n1', 'stranger', 'n3', 'n4']) {
       expect(recovering.heard({ nodeId, currentTerm: 3 }).kind).toBe('wait');
@@ -43,7 +44,7 @@ describe('a member that recovers', () => {
     expect(recovering.heard({ nodeId: 'n5', currentTerm: 3 }).kind).toBe('rebuild');
   });
 
-  test('goes on with others that recover too, as long as a majority knows its terms', () => {
+  test('proceeds alongside other recovering members, as long as a majority knows its terms', () => {
     const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [five] });
     recovering.heard({ nodeId: 'n2', currentTerm: undefined });
     recovering.heard({ nodeId: 'n3', currentTerm: 5 });
@@ -52,7 +53,7 @@ describe('a member that recovers', () => {
     expect(recovering.damaged).toEqual(['n2']);
   });
 
-  test('needs half of an even number: one of two knows whom the two elected', () => {
+  test('needs half of an even number of members, since one of two knows whom they elected', () => {
     const two = new RecoveryRule({ nodeId: 'n1', voters: () => [three, ['n1', 'n3']] });
     two.heard({ nodeId: 'n2', currentTerm: 7 });
     expect(two.heard({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 7 });
@@ -63,14 +64,14 @@ describe('a member that recovers', () => {
     expect(four.heard({ nodeId: 'n3', currentTerm: 3 })).toEqual({ kind: 'rebuild', floor: 6 });
   });
 
-  test('waits without a majority that knows its terms, until one comes back with its own', () => {
+  test('waits until a majority knows its terms', () => {
     const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [three] });
     recovering.heard({ nodeId: 'n2', currentTerm: 7 });
     expect(recovering.heard({ nodeId: 'n3', currentTerm: undefined })).toEqual({ kind: 'wait', missing: [] });
     expect(recovering.heard({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 7 });
   });
 
-  test('forgets nothing that a member said, whatever it says when it is asked again', () => {
+  test('never forgets a reported term, whatever the member reports later', () => {
     const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [three] });
     recovering.heard({ nodeId: 'n2', currentTerm: 8 });
     recovering.heard({ nodeId: 'n2', currentTerm: undefined });
@@ -78,8 +79,8 @@ describe('a member that recovers', () => {
     expect(recovering.heard({ nodeId: 'n3', currentTerm: 1 })).toEqual({ kind: 'rebuild', floor: 8 });
   });
 
-  test('never has a floor below a term in which a vote of its may have elected someone', () => {
-    // A world of members and what each has on its disk; `voters` elected someone in `term` with n1's vote.
+  test('never starts below a term in which its vote may have elected a leader', () => {
+    // Members and their terms on disk. `voters` elected a leader in `term` with n1's vote.
     const world = fc.record({
       members: fc.constantFrom(2, 3, 4, 5, 6, 7),
       term: fc.integer({ min: 1, max: 20 }),
@@ -97,7 +98,7 @@ describe('a member that recovers', () => {
         const recovering = new RecoveryRule({ nodeId: 'n1', voters: () => [memberIds] });
         let floor: number | undefined;
         others.forEach((nodeId, i) => {
-          // Who helped to elect has the term, or a later one, on its disk; or has lost it.
+          // Each voter has that term or a later one on disk, unless it lost its data.
           const own = Math.max(terms[i] ?? 1, voters.has(i) ? term : 0);
           const step = recovering.heard({ nodeId, currentTerm: damaged[i] === true ? undefined : own });
           if (step.kind === 'rebuild') floor = step.floor;
@@ -109,11 +110,11 @@ describe('a member that recovers', () => {
   });
 });
 
-describe('which process of a peer is heard', () => {
+describe('the current process of a peer', () => {
   const proved = (heard: Incarnations, letter: string, challengedAt = heard.challenge(), isDialed = false) =>
     heard.proved('n2', letter, challengedAt, isDialed);
 
-  test('is the one that proved itself last, as often as it likes', () => {
+  test('is the one that authenticated last, any number of times', () => {
     const heard = new Incarnations();
     expect(proved(heard, 'a')).toBe('newer');
     expect(proved(heard, 'a')).toBe('known');
@@ -122,7 +123,7 @@ describe('which process of a peer is heard', () => {
     expect(heard.proved('n3', 'b', heard.challenge(), false)).toBe('newer');
   });
 
-  test('is not one that answers a number from before another one proved itself', () => {
+  test('is not one whose challenge predates the proof of another', () => {
     const heard = new Incarnations();
     const early = heard.challenge();
     proved(heard, 'a');
@@ -134,7 +135,7 @@ describe('which process of a peer is heard', () => {
     expect(proved(heard, 'b', early)).toBe('known');
   });
 
-  test('is not one that another one has followed, unless it answers at the address', () => {
+  test('is not a superseded one, unless it listens at the address of the member', () => {
     const heard = new Incarnations();
     proved(heard, 'original');
     expect(proved(heard, 'copy')).toBe('newer');
@@ -146,7 +147,7 @@ describe('which process of a peer is heard', () => {
     expect(proved(heard, 'restarted')).toBe('newer');
   });
 
-  test('takes back what was lost once', () => {
+  test('retracts lost acknowledgements once', () => {
     const heard = new Incarnations();
     expect(heard.takesBack('n2', true)).toBe(false);
     proved(heard, 'a');
@@ -173,7 +174,7 @@ describe('catching up', () => {
     let told = 0;
     const step = (input: LoopInput): undefined => {
       if (input.kind === 'readIndex') asked.push(input.requestId);
-      // Only what is durable already may be told to the core.
+      // The core may be notified only after the fact is durable.
       else if (input.kind === 'caughtUp' && over === 1) told++;
       else expect.unreachable(input.kind);
     };
@@ -181,7 +182,7 @@ describe('catching up', () => {
     return { view, asked, catchUp, isOver: () => over === 1 && told === 1 };
   }
 
-  test('ends when what a leader had committed is applied and on its own disk', () => {
+  test('ends when the commit index of a leader is applied and durable locally', () => {
     const { view, asked, catchUp, isOver } = bench();
     catchUp.check();
     expect(asked).toEqual([]);
@@ -202,7 +203,7 @@ describe('catching up', () => {
     expect(isOver()).toBe(true);
   });
 
-  test('asks again when it got no answer, and takes none to an earlier question', () => {
+  test('retries a failed request, and ignores responses to earlier ones', () => {
     const { view, asked, catchUp, isOver } = bench();
     view.leaderId = 'n1';
     catchUp.check();

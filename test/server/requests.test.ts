@@ -1,4 +1,4 @@
-// The answers to writes: made while entries are applied, where none may throw.
+// Responses to writes. They are built during apply, where nothing may throw.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -47,7 +47,7 @@ function writeOf(caller: FakeCaller, requestId: number, key: string): PendingWri
   return { caller, requestId, bytes, command: decoded };
 }
 
-test('a conflict from before the first write tells of no entry, whatever is there by now', () => {
+test('a conflict at revision 0 returns no entry, whatever was written since', () => {
   const { requests } = world((key) => {
     throw new Error(`${key} is read as it is now`);
   });
@@ -56,7 +56,7 @@ test('a conflict from before the first write tells of no entry, whatever is ther
   expect(caller.answers).toMatchObject([{ code: 'CONFLICT', revision: 0, current: undefined }]);
 });
 
-test('the slot of a session is told with an outcome of it, to who can read it and does not know it', () => {
+test('the session slot is returned with an applied write, to clients that support it and lack it', () => {
   const { requests } = world(() => undefined);
   const told = (knowsSlots: boolean, code: CommandResult['code'], session?: SessionStamp): unknown => {
     const caller = Object.assign(new FakeCaller(), { knowsSlots });
@@ -72,7 +72,7 @@ test('the slot of a session is told with an outcome of it, to who can read it an
   expect(told(true, 'OK', bySlot)).toBe('nothing');
 });
 
-test('a client knows of slots when its hello says so', () => {
+test('a client supports session slots if its hello says so', () => {
   const node = new ClientsWorld();
   for (const formatLevelMax of [commandLevels.sessionSlot - 1, commandLevels.sessionSlot]) {
     node.clients.accept(formatLevelMax);
@@ -82,7 +82,7 @@ test('a client knows of slots when its hello says so', () => {
   expect(node.requests.map(({ caller }) => caller.knowsSlots)).toEqual([false, true]);
 });
 
-test('a write whose index has the entry of another leader was lost, whatever came of that entry', () => {
+test('a write whose entry another leader overwrote fails, whatever the result of the new entry', () => {
   const { proposals } = world(() => undefined);
   const write = writeOf(new FakeCaller(), 1, 'a');
   proposals.add(write);
@@ -97,7 +97,7 @@ test('a write whose index has the entry of another leader was lost, whatever cam
   expect(answers).toEqual([[write, undefined]]);
 });
 
-test('a write that is in the log when the leadership ends may yet be done, any other one is not', () => {
+test('when leadership ends, only writes already in the log have an unknown outcome', () => {
   const { requests } = world(() => undefined);
   const caller = new FakeCaller();
   requests.answerLostLeadership(writeOf(caller, 1, 'a'), true);
@@ -108,12 +108,12 @@ test('a write that is in the log when the leadership ends may yet be done, any o
   ]);
 });
 
-describe('an answer that cannot be made', () => {
+describe('a response that cannot be built', () => {
   const broken = (key: string): undefined => {
     if (key === 'broken') throw new Error('no such thing');
   };
 
-  test('is an error to its caller, and the others get theirs', () => {
+  test('becomes an error for its caller, and other callers get their responses', () => {
     const { requests, damaged } = world(broken);
     const [a, b] = [new FakeCaller(), new FakeCaller()];
     requests.answerWrite(writeOf(a, 1, 'broken'), conflict);
@@ -125,7 +125,7 @@ describe('an answer that cannot be made', () => {
     expect(damaged).toEqual([]);
   });
 
-  test('because the store is damaged stops the node, and does not throw either', () => {
+  test('because the store is corrupt stops the node without throwing', () => {
     const error = new KvorumError('CORRUPT', 'a rotten record');
     const { requests, damaged } = world(() => {
       throw error;
@@ -136,7 +136,7 @@ describe('an answer that cannot be made', () => {
     expect(caller.answers).toMatchObject([{ code: 'CORRUPT', outcome: 'unknown' }]);
   });
 
-  test('leaves the state machine applying, in the same entry and the next ones', () => {
+  test('does not interrupt apply, in the same entry or later ones', () => {
     const { requests, proposals } = world(broken);
     const time = new VirtualTime();
     const store = new FakeStore();
@@ -149,7 +149,7 @@ describe('an answer that cannot be made', () => {
     const applier = new Applier(context, {
       ownEntries: proposals,
       mustWait: () => false,
-      // As if there had been a write before: at revision 0 nothing is read for an answer.
+      // Pretend that there was an earlier write, since nothing is read for a response at revision 0.
       applied: (index, term, results) =>
         proposals.applied(index, term, results, (write, result) =>
           requests.answerWrite(write, result && { ...result, revision: 1 }),

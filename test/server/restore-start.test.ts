@@ -1,4 +1,4 @@
-// What a start with a backup is refused for before a data folder is changed: the wrong node, folder or file.
+// Reasons to reject a restore before the data directory is changed: the wrong node, directory or file.
 
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -33,12 +33,12 @@ test('only the smallest id restores, wherever it is listed', async () => {
     return startServer({ ...own, cluster, logLevel: 'silent' }).catch((error: unknown) => error);
   });
   const refused = { code: 'CONFIG', message: expect.stringContaining('only node n10') as string };
-  // Who may restore comes as far as reading the backup, which is empty.
+  // The node that may restore gets as far as reading the backup, which is empty.
   expect(await Promise.all(starts)).toMatchObject([refused, { code: 'CORRUPT' }, refused]);
   expect(members.map(({ id }) => existsSync(join(folder, id)))).toEqual([false, true, false]);
 });
 
-test.each(['wal', 'wal-2'])('a folder that has lost its cluster.json keeps its store: %s', async (log) => {
+test.each(['wal', 'wal-2'])('a directory that has lost its cluster.json keeps its store: %s', async (log) => {
   const dataDirectory = join(folder, `with-${log}`);
   for (const name of [`${log}/0000000001.wal`, 'db/000005.ldb']) {
     mkdirSync(dirname(join(dataDirectory, name)), { recursive: true });
@@ -54,7 +54,7 @@ test.each(['wal', 'wal-2'])('a folder that has lost its cluster.json keeps its s
   expect(existsSync(join(dataDirectory, 'db/000005.ldb'))).toBe(true);
 });
 
-test('no flag makes a node the smallest of a list of its own', async () => {
+test('no flag lets a node bypass the smallest-id rule', async () => {
   const flags = { node: 'a', address: '127.0.0.1:7400', dataDir: join(folder, 'a'), restore: 'any' };
   for (const more of [{}, { cluster: fileOf(JSON.stringify({ members })) }]) {
     const place = await placeOf({ ...flags, ...more }, signal);
@@ -70,7 +70,7 @@ test.each([
   ['altered', 'CORRUPT', Buffer.from(whole).fill(1, whole.length - 1)],
   ['of a newer format', 'FORMAT', Buffer.from(whole).fill(2, 11, 12)],
   ['of a newer level', 'FORMAT', backupOf([], { ...header, formatLevel: 99 })],
-])('a file that is %s is refused when it is opened', async (_, code, bytes) => {
+])('a file that is %s is rejected when it is opened', async (_, code, bytes) => {
   const path = fileOf(bytes);
   await expect(openBackupFile(path, signal)).rejects.toMatchObject({
     code,
@@ -78,7 +78,7 @@ test.each([
   });
 });
 
-test('what is no file is refused, and the check of one can be interrupted', async () => {
+test('a path that is not a file is rejected, and verification can be interrupted', async () => {
   for (const path of [folder, join(folder, 'none')]) {
     await expect(openBackupFile(path, signal)).rejects.toMatchObject({ code: 'CONFIG' });
   }

@@ -1,4 +1,5 @@
-// The store that a restore makes beside others: whole and closed, or gone, however it is interrupted.
+// The store that a restore creates is either complete and closed or removed, however the restore is
+// interrupted.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -48,7 +49,7 @@ class World {
     return this.result;
   }
 
-  /** What a node finds that opens the store: its revision, or the code of what is wrong. */
+  /** The result of opening the store: its revision, or an error code. */
   found(): number | string | undefined {
     let found: number | string | undefined;
     this.stores.open('db', (_error, store) => {
@@ -65,7 +66,7 @@ class World {
 }
 
 describe('a restore', () => {
-  test('makes a store that a node can start with, and says where its log is to begin', () => {
+  test('creates a store that a node can start on, and returns where its log must begin', () => {
     const world = new World();
     const revision = state.revision + 2 ** 32 + 2;
     expect(world.restore(backup)).toMatchObject({
@@ -78,7 +79,7 @@ describe('a restore', () => {
     expect(world.found()).toBe(revision);
   });
 
-  test('leaves nothing of a backup that is cut short, or that holds no whole state', () => {
+  test('leaves nothing of a truncated or incomplete backup', () => {
     for (let length = 0; length < backup.length; length += 41) {
       const world = new World();
       expect(world.restore(backup.subarray(0, length))).toMatchObject({ code: 'CORRUPT' });
@@ -90,7 +91,7 @@ describe('a restore', () => {
     expect([...world.stores.stores.keys()]).toEqual([]);
   });
 
-  test('that was interrupted anywhere is begun again, and what it left never counts', () => {
+  test('can be retried after an interruption at any point, and a partial store is never valid', () => {
     const whole = new World();
     whole.restore(backup);
     const { batches } = whole.stores;
@@ -101,14 +102,14 @@ describe('a restore', () => {
       world.time.run(60_000, () => world.stores.batches === last);
       world.stores.crash();
       expect(world.result).toBeUndefined();
-      // The last batch makes it whole.
+      // The last batch completes the store.
       expect([last, world.found()]).toEqual([last, last === batches ? whole.found() : 'CORRUPT']);
       world.restore(backup);
       expect(world.stores.dump('db')).toEqual(whole.stores.dump('db'));
     }
   });
 
-  test('on a disk that fails says so, and leaves nothing', () => {
+  test('reports a disk failure, and leaves nothing', () => {
     const world = new World();
     world.stores.batchError = new KvorumError('DISK', 'the disk is full');
     expect(world.restore(backup)).toMatchObject({ code: 'DISK' });

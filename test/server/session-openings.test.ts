@@ -1,4 +1,4 @@
-// Sessions of the cluster are limited, and nobody can take them all.
+// The cluster's sessions are limited, and no client can take them all.
 
 import { describe, expect, test } from 'vitest';
 import { kvLimits } from '../../src/kv/commands.js';
@@ -13,7 +13,6 @@ import { VirtualTime } from './snapshot-world.js';
 function world() {
   const time = new VirtualTime();
   const openings = new SessionOpenings({ clock: time.clock, addressPercent: 25 });
-  /** How many of so many tries open one. */
   let drawn = 0;
   const open = (tries: number, caller: FakeCaller): number => {
     let opened = 0;
@@ -32,7 +31,7 @@ function world() {
 }
 
 describe('sessions', () => {
-  test('are opened by one connection a few at a time, and again after their life', () => {
+  test('are limited per connection, and the limit resets after the session TTL', () => {
     const { time, open, callerOf } = world();
     const caller = callerOf('');
     expect(open(9_999, caller)).toBe(connectionOpeningsMax);
@@ -41,18 +40,18 @@ describe('sessions', () => {
     expect(open(9_999, caller)).toBe(connectionOpeningsMax);
   });
 
-  test('are opened by one address up to its share, and by others still', () => {
+  test('are limited per address, without affecting other addresses', () => {
     const { open, callerOf } = world();
     const fromOne = Array.from({ length: 1_000 }, () => open(16, callerOf('10.0.0.1')));
     expect(fromOne.reduce((sum, opened) => sum + opened, 0)).toBe(kvLimits.sessionsMax / 4);
     expect(open(1, callerOf('10.0.0.2'))).toBe(1);
-    // This machine has no share: a thousand clients of a benchmark, or behind a proxy, are as welcome.
+    // This machine is exempt, so a benchmark or a local proxy can have thousands of clients.
     expect(Array.from({ length: 5_000 }, () => open(1, callerOf(''))).every((opened) => opened === 1)).toBe(
       true,
     );
   });
 
-  test('count where writes arrive, and writes of a session that is open are not counted', () => {
+  test('are counted when writes arrive, but not for writes of an open session', () => {
     const node = new HeavyWorld();
     const caller = new FakeCaller();
     let requestId = 0;
@@ -69,7 +68,7 @@ describe('sessions', () => {
     };
     for (let count = 0; count < 1_000; count++) write(2);
     expect(caller.answers).toEqual([]);
-    // Nor is a write that is sent again, however often.
+    // Retries are not counted either.
     for (let count = 0; count < 1_000; count++) write(1);
     expect(caller.answers).toEqual([]);
     for (let session = 1; session <= connectionOpeningsMax; session++) write(1, session);

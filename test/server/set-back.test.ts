@@ -1,5 +1,5 @@
-// When a member knows that its disk has forgotten what it acknowledged: never by one wrong bit, and never by
-// a leader of the past. And when it believes that the others have.
+// Detecting a disk rollback, of this member or of the others. A single bit flip or a stale leader never
+// triggers it.
 
 import { expect, it } from 'vitest';
 import type { Heartbeat } from '../../src/raft/messages.js';
@@ -10,13 +10,13 @@ const heartbeat = (leaderCommit: number, term = 3): Heartbeat => {
   return { kind: 'heartbeat', from: 'n2', to: 'n1', term, leaderCommit, round: 1 };
 };
 
-it('a member knows when it is told twice in a row that it acknowledged more than it has', () => {
+it('two consecutive heartbeats with a commit index beyond the log prove a rollback', () => {
   const disk = new SetBackDisk();
   expect(disk.isProvedBy(heartbeat(29), log)).toBe(false);
   expect(disk.isProvedBy(heartbeat(29), log)).toBe(true);
 });
 
-it('one wrong number in between sound ones, and a leader of the past, prove nothing', () => {
+it('a single bad heartbeat, or one from a stale leader, proves nothing', () => {
   const disk = new SetBackDisk();
   for (const leaderCommit of [28, 4_124, 28, 4_124, 0]) {
     expect(disk.isProvedBy(heartbeat(leaderCommit), log)).toBe(false);
@@ -24,7 +24,7 @@ it('one wrong number in between sound ones, and a leader of the past, prove noth
   for (let i = 0; i < 3; i++) expect(disk.isProvedBy(heartbeat(40, 2), log)).toBe(false);
 });
 
-it('another history is believed when nothing was committed since it was first heard of', () => {
+it('a different history is believed if it is reported again with nothing committed in between', () => {
   const disk = new SetBackDisk();
   for (const commitIndex of [20, 21, 24]) expect(disk.isContradicted({ commitIndex })).toBe(false);
   expect(disk.isContradicted({ commitIndex: 24 })).toBe(true);

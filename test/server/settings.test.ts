@@ -1,4 +1,4 @@
-// The settings and the metrics of a node, against what people read of them.
+// Checks a node's settings and metrics against their documentation and naming rules.
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
@@ -35,7 +35,7 @@ const all: [name: string, setting: Setting][] = Object.entries(nodeSettings).fla
 );
 
 describe('settings', () => {
-  test('are on their page, as they are and in their order', () => {
+  test('are documented with their current values, in order', () => {
     const start = page.indexOf('| setting |');
     expect(start).toBeGreaterThan(0);
     const table = page.slice(start).trimEnd();
@@ -51,7 +51,7 @@ describe('settings', () => {
 });
 
 describe('metrics', () => {
-  test.each(Object.entries(metrics))('%s is named as what it is', (name, { type, help }) => {
+  test.each(Object.entries(metrics))('%s is named according to its type', (name, { type, help }) => {
     expect(name).toMatch(/^kvorum_[a-z_]+$/);
     expect(name.endsWith('_total')).toBe(type === 'counter');
     expect(help).toMatch(/^[A-Z0-9].*\.$/);

@@ -1,5 +1,5 @@
-// The receiving side alone: what it refuses, what becomes of the staging store, and that nothing of it ever
-// stops the node. Frames are made here, from a store that a real state machine wrote.
+// The snapshot receiver alone: what it rejects, what happens to the staging store, and that it never stops
+// the node. The test builds the frames from a store that a real state machine wrote.
 
 import { formatLevels } from '../../src/kv/format-level.js';
 import { describe, expect, test } from 'vitest';
@@ -15,7 +15,7 @@ import { dump, VirtualTime, World, type Machine } from './snapshot-world.js';
 
 const minuteMs = 60_000;
 
-/** A receiver, and a peer `n1` whose frames a test makes itself. What is answered is in `answers`. */
+/** A receiver, and a peer `n1` whose frames the test builds. Responses are collected in `answers`. */
 class Stage {
   readonly world = new World();
   readonly target: Machine;
@@ -56,7 +56,7 @@ class Stage {
     this.target.receiver.receive(peer, { kind: 'snapshotOffer', sendingId, ...facts });
   }
 
-  /** An offer, with all that follows until the cursor is sent. */
+  /** Sends an offer and runs until the cursor is sent. */
   begin(): void {
     this.offer();
     this.run(50);
@@ -72,7 +72,7 @@ class Stage {
     });
   }
 
-  /** Everything, each chunk after the answer to the one before. */
+  /** Sends the whole snapshot, waiting for the response to each chunk. */
   sendAll(): void {
     this.chunk('history', this.history());
     this.run(20);
@@ -86,7 +86,7 @@ class Stage {
     this.world.time.run(forMs);
   }
 
-  /** The answers since the last call, in short. */
+  /** Summaries of the responses since the last call. */
   take(): string[] {
     return this.answers.splice(0).map((frame) => {
       if (frame.kind === 'snapshotCursor') return `cursor ${frame.revision}.${frame.sub}`;
@@ -104,7 +104,7 @@ class Stage {
   }
 }
 
-test('offer, cursor, chunks, staged', () => {
+test('a transfer goes through offer, cursor, chunks and staged', () => {
   const stage = new Stage();
   stage.offer();
   expect(stage.take()).toEqual([]);
@@ -116,7 +116,7 @@ test('offer, cursor, chunks, staged', () => {
   expect(stage.target.receiver.bytesHeld).toBe(0);
 });
 
-test('chunks are answered when they come, but for some, and the last one when all is durable', () => {
+test('a bounded number of chunks is acknowledged on arrival, and the last one once all are durable', () => {
   const stage = new Stage();
   stage.begin();
   stage.take();
@@ -129,7 +129,7 @@ test('chunks are answered when they come, but for some, and the last one when al
   expect(stage.target.receiver.bytesHeld).toBeGreaterThan(1_000);
   expect(stage.target.stores.batches).toBe(batches);
   stage.run(20);
-  // The first one was on its way when the others came.
+  // The first chunk was being written when the others arrived.
   expect(stage.target.stores.batches).toBe(batches + 3);
   expect(stage.take()).toEqual(sequences(9, 10));
   stage.chunk('tables', stage.sessions());
@@ -141,7 +141,7 @@ test('chunks are answered when they come, but for some, and the last one when al
 });
 
 describe('an offer', () => {
-  test('of a format level above the own is refused, with no effect', () => {
+  test('of an unsupported format level is rejected, with no effect', () => {
     const stage = new Stage();
     const { max } = formatLevels;
     stage.offer('n1', 5, max + 1);
@@ -154,7 +154,7 @@ describe('an offer', () => {
     expect(stage.take()).toEqual(['cursor 0.0']);
   });
 
-  test('that is not needed is refused', () => {
+  test('that is not needed is rejected', () => {
     const stage = new Stage();
     stage.target.isNeeded = false;
     stage.begin();
@@ -162,18 +162,18 @@ describe('an offer', () => {
     expect([...stage.target.stores.stores.keys()]).toEqual([]);
   });
 
-  test('that is newer replaces the one before, also of another peer, which goes on where that was', () => {
+  test('replaces the previous one, even from another peer, and resumes at its cursor', () => {
     const stage = new Stage();
     stage.begin();
     stage.chunk('history', stage.history().slice(0, 4));
     stage.run(20);
     stage.chunk('history', stage.history().slice(4, 6));
     stage.offer('n3', 77);
-    // Written, but of a sending that is over. The new one waits for it.
+    // This write belongs to the ended transfer. The new one waits for it.
     stage.run(50);
     const refused = 'refused 2 node n3 offered another snapshot';
     expect(stage.take()).toEqual(['cursor 0.0', 'written 1', 'written 2', refused, 'cursor 6.0']);
-    // A late chunk of the first sending.
+    // A late chunk of the first transfer.
     stage.chunk('history', stage.history().slice(6, 8), { sequence: 3 });
     expect(stage.take()).toEqual(['refused 3 this snapshot transfer has ended']);
     stage.sendingId = 77;
@@ -184,7 +184,7 @@ describe('an offer', () => {
     expect(stage.target.receiver.failed).toBe(1);
   });
 
-  test('comes again and again: one thing at a time, and the last one counts', () => {
+  test('that is repeated runs one store operation at a time, and the last offer wins', () => {
     const stage = new Stage();
     for (let i = 0; i < 20; i++) {
       stage.offer();
@@ -196,7 +196,7 @@ describe('an offer', () => {
     stage.expectStaged();
   });
 
-  test('is refused while a snapshot is installed, and taken when its store was released', () => {
+  test('is rejected during an install, and accepted once the store is released', () => {
     const stage = new Stage();
     stage.begin();
     stage.sendAll();
@@ -204,7 +204,7 @@ describe('an offer', () => {
     stage.begin();
     expect(stage.take()).toEqual(['refused 0 a snapshot is being installed']);
     stage.run(20 * minuteMs);
-    // What was handed over is not this one's to remove.
+    // The receiver must not remove a store that it has handed over.
     expect(stage.target.stores.removed).toEqual([]);
     stage.target.stagingNumber++;
     stage.target.staged[0]?.released();
@@ -215,7 +215,7 @@ describe('an offer', () => {
 });
 
 describe('a disk that is nearly full', () => {
-  test('takes no offer, nor more of a sending, and goes on where it was when there is room', () => {
+  test('rejects offers and chunks, and the transfer resumes once there is space', () => {
     const stage = new Stage();
     stage.target.hasRoom = false;
     stage.offer();
@@ -238,7 +238,7 @@ describe('a disk that is nearly full', () => {
     expect(stage.answers.at(-1)).toMatchObject({ kind: 'snapshotCursor', ...placeOf(last) });
   });
 
-  test('is told by the mark of the log, with one line in ten seconds', () => {
+  test('is detected by the threshold of the log, and logged once in ten seconds', () => {
     const { clock } = new World().time;
     const disk = { freeBytes: 400, asked: 0 };
     const lines: object[] = [];
@@ -273,8 +273,8 @@ describe('a disk that is nearly full', () => {
   });
 });
 
-describe('a sender that does not keep to the rules', () => {
-  test('chunks before the cursor, or more than the window, close the link', () => {
+describe('a sender that violates the protocol', () => {
+  test('chunks before the cursor or beyond the window close the link', () => {
     const early = new Stage();
     early.offer();
     expect(() => early.chunk('history', early.history())).toThrow(/without waiting for acknowledgements/);
@@ -289,7 +289,7 @@ describe('a sender that does not keep to the rules', () => {
     }
     expect(KvorumError.is(error, 'PROTOCOL')).toBe(true);
     greedy.run(100);
-    // The next sending goes on after what was durable.
+    // The next transfer resumes after the durable data.
     greedy.take();
     greedy.begin();
     expect(greedy.take()).toEqual(['cursor 1.0']);
@@ -318,13 +318,13 @@ describe('a sender that does not keep to the rules', () => {
     ['no end', (stage) => stage.chunk('end', stage.sessions()), /expected exactly one applied record/],
     ['sessions as history', (stage) => stage.chunk('history', stage.sessions()), /is not a history record/],
     ['nothing as the end', (stage) => stage.chunk('end', []), /expected exactly one applied record/],
-  ])('%s: refused, what was good stays', (_name, act, words) => {
+  ])('%s is rejected, and the valid data is kept', (_name, act, words) => {
     const stage = new Stage();
     stage.begin();
     stage.take();
     act(stage);
     stage.run(50);
-    // It may have been answered when it came.
+    // It may have been acknowledged on arrival.
     const [answer, ...more] = stage.take().filter((given) => given !== 'written 1');
     expect(answer).toMatch(/^refused/);
     expect(answer).toMatch(words);
@@ -335,7 +335,7 @@ describe('a sender that does not keep to the rules', () => {
     stage.expectStaged();
   });
 
-  test('history after sessions, and anything after a refusal', () => {
+  test('history after the tables is rejected, and so is anything after a rejection', () => {
     const stage = new Stage();
     stage.begin();
     stage.chunk('tables', stage.sessions());
@@ -354,7 +354,7 @@ describe('a sender that does not keep to the rules', () => {
     stage.expectStaged();
   });
 
-  test('chunks of no sending at all', () => {
+  test('chunks of an unknown transfer are rejected', () => {
     const stage = new Stage();
     stage.chunk('history', stage.history());
     expect(stage.take()).toEqual(['refused 1 this snapshot transfer has ended']);
@@ -363,7 +363,7 @@ describe('a sender that does not keep to the rules', () => {
   });
 });
 
-describe('the stores refuse', () => {
+describe('store failures', () => {
   const errors: [string, KvorumError, boolean][] = [
     ['a failed write', new KvorumError('DISK', 'EIO', { details: { errno: 'EIO' } }), false],
     ['a full disk', new KvorumError('DISK', 'full', { details: { errno: 'ENOSPC' } }), true],
@@ -412,7 +412,7 @@ describe('the stores refuse', () => {
     expect(stage.take()).toEqual([isRemoved ? 'cursor 0.0' : 'cursor 5.0']);
   });
 
-  test('a staging store that is damaged is removed, with an error', () => {
+  test('a corrupt staging store is removed, with an error', () => {
     const stage = new Stage();
     stage.begin();
     stage.chunk('history', stage.history().slice(0, 5));
@@ -432,8 +432,8 @@ describe('the stores refuse', () => {
   });
 });
 
-describe('a staging store that is of no use is removed', () => {
-  test('after ten minutes without a chunk, whatever the sending', () => {
+describe('an unused staging store is removed', () => {
+  test('after ten minutes without a chunk from any transfer', () => {
     const stage = new Stage();
     stage.begin();
     stage.chunk('history', stage.history().slice(0, 5));
@@ -447,7 +447,7 @@ describe('a staging store that is of no use is removed', () => {
     stage.expectStaged();
   });
 
-  test('when what it was begun for is not needed any more', () => {
+  test('when its snapshot is no longer needed', () => {
     const stage = new Stage();
     stage.begin();
     stage.chunk('history', stage.history().slice(0, 5));
@@ -460,7 +460,7 @@ describe('a staging store that is of no use is removed', () => {
     expect(stage.target.stores.removed).toEqual(['db-2']);
   });
 
-  test('when an earlier process left it and nothing came for it', () => {
+  test('when an earlier process left it and no data arrives for it', () => {
     const stage = new Stage();
     stage.begin();
     stage.chunk('history', stage.history().slice(0, 5));
@@ -474,14 +474,14 @@ describe('a staging store that is of no use is removed', () => {
 });
 
 describe('close', () => {
-  test('at any moment of a sending: the store is closed, and the next process goes on', () => {
+  test('at any point of a transfer closes the store, and the next process resumes', () => {
     for (let atMs = 0; atMs < 20; atMs += 0.25) {
       const stage = new Stage();
       stage.world.time.after(atMs, () => {
         stagedBefore = stage.target.staged.length;
         stage.target.receiver.close(() => {
           closed = true;
-          // Open stores cannot be opened again, nor removed.
+          // An open store could be neither reopened nor removed.
           stage.target.stores.open('db-2', (error) => expect(error).toBeUndefined());
         });
       });
@@ -512,7 +512,7 @@ describe('close', () => {
     }
   });
 
-  test('nothing is heard afterwards, and no timer stays', () => {
+  test('ignores later frames, and leaves no timer', () => {
     const stage = new Stage();
     stage.target.receiver.close(() => undefined);
     stage.run(10);

@@ -1,5 +1,4 @@
-// The sending side alone: who gets a snapshot when, how a sending ends, what it pins, and answers that no
-// receiver gives.
+// The snapshot sender alone: scheduling, how a transfer ends, what it pins, and invalid responses.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -7,7 +6,7 @@ import { encodeRemoval, removalKey } from '../../src/kv/records/schema.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { World, type Machine } from './snapshot-world.js';
 
-/** A source, and peers whose frames a test makes itself. What the source sent is in `sent`. */
+/** A sender, and peers whose frames the test builds. Sent frames are collected in `sent`. */
 class Stage {
   readonly world = new World();
   readonly source: Machine;
@@ -50,7 +49,7 @@ class Stage {
     this.source.sender.receive(peer, { kind: 'snapshotResult', sendingId, sequence, state, message });
   }
 
-  /** Answers everything that is sent to a peer until it has all. */
+  /** Acknowledges everything sent to a peer until the transfer is complete. */
   finish(peer: string): void {
     this.cursor(peer);
     for (let sequence = 1; ; sequence++) {
@@ -65,7 +64,7 @@ class Stage {
 }
 
 describe('the window', () => {
-  test('two chunks are on their way, never more', () => {
+  test('at most two chunks are in flight', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     stage.run(10);
@@ -79,7 +78,7 @@ describe('the window', () => {
     expect(stage.source.sender.bytesHeld).toBeLessThan(20_000);
   });
 
-  test('nearly half of the time is left to those who write meanwhile', () => {
+  test('nearly half of the time is left to concurrent writes', () => {
     const chunksWithin10Ms = (isWritten: boolean): number => {
       const stage = new Stage(300);
       stage.source.sender.start('n2');
@@ -98,7 +97,7 @@ describe('the window', () => {
     expect(chunksWithin10Ms(true) / alone).toBeCloseTo(0.57, 1);
   });
 
-  test('a link that takes no more is tried again, and nothing is lost', () => {
+  test('a full link is retried, and nothing is lost', () => {
     const stage = new Stage();
     stage.world.full.add('n1 n2');
     stage.source.sender.start('n2');
@@ -116,7 +115,7 @@ describe('the window', () => {
   });
 });
 
-test('a newer view from which other history is gone is not taken: the one before will do', () => {
+test('a newer view with more history removed is skipped, and the transfer finishes on the current one', () => {
   const stage = new Stage(60);
   const { source } = stage;
   source.sender.start('n2');
@@ -128,12 +127,12 @@ test('a newer view from which other history is gone is not taken: the one before
   stage.finish('n2');
   expect(source.ended).toEqual([{ peer: 'n2', installed: true }]);
   expect(source.views).toBe(views + 1);
-  // What comes after it is to be had from the log.
+  // The log supplies everything after it.
   expect(source.sender.pinnedIndex).toBe(60);
 });
 
-describe('a sending ends without success', () => {
-  test('when nothing is heard for ten seconds, at any point', () => {
+describe('a transfer fails', () => {
+  test('after ten seconds without a response, at any point', () => {
     for (const before of ['offer', 'cursor', 'chunk'] as const) {
       const stage = new Stage();
       stage.source.sender.start('n2');
@@ -151,7 +150,7 @@ describe('a sending ends without success', () => {
     }
   });
 
-  test('and goes on as long as something is heard', () => {
+  test('but not while responses keep arriving', () => {
     const stage = new Stage(60);
     stage.source.sender.start('n2');
     stage.run(10);
@@ -163,7 +162,7 @@ describe('a sending ends without success', () => {
     expect(stage.source.ended).toEqual([]);
   });
 
-  test('when the link is down, at once', () => {
+  test('immediately when the link goes down', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     stage.run(10);
@@ -175,7 +174,7 @@ describe('a sending ends without success', () => {
     expect(stage.source.ended).toHaveLength(1);
   });
 
-  test('when the peer refuses; it is asked again a second later at the earliest', () => {
+  test('when the peer rejects it, and is retried after at least a second', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     stage.run(10);
@@ -190,11 +189,11 @@ describe('a sending ends without success', () => {
     stage.source.sender.start('n2');
     stage.run(10);
     expect(stage.offersTo('n2')).toBe(2);
-    // However often: who looks at the log need not read it all.
+    // Repeated attempts do not flood the log.
     expect(stage.source.lines.filter((line) => line.includes('sending a snapshot to node n2'))).toHaveLength(
       1,
     );
-    // Gone during the pause: there is nothing to wait for.
+    // The link goes down during the backoff, so there is nothing to wait for.
     stage.answer('n2', 0, 'refused');
     stage.source.sender.linkDown('n2');
     expect(stage.source.ended).toHaveLength(2);
@@ -202,7 +201,7 @@ describe('a sending ends without success', () => {
     expect(stage.source.ended).toHaveLength(2);
   });
 
-  test('when this node leads no more: all of them, after the call', () => {
+  test('when leadership is lost, with all callbacks deferred', () => {
     const stage = new Stage();
     for (const peer of ['n2', 'n3', 'n4']) stage.source.sender.start(peer);
     stage.run(10);
@@ -217,7 +216,7 @@ describe('a sending ends without success', () => {
     expect(stage.chunks()).toEqual([]);
   });
 
-  test('and one begun right after that is not taken for it', () => {
+  test('without affecting a new transfer that starts right afterwards', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     stage.source.sender.cancelAll();
@@ -237,7 +236,7 @@ describe('a sending ends without success', () => {
     expect(stage.source.lines.join()).toMatch(/M\/applied.* is missing/);
   });
 
-  test('when the own store cannot be read; if it is damaged, the node hears of it', () => {
+  test('when the local store is unreadable, and corruption is reported to the node', () => {
     for (const code of ['DISK', 'CORRUPT'] as const) {
       const stage = new Stage();
       const { store } = stage.source;
@@ -262,8 +261,8 @@ describe('a sending ends without success', () => {
   });
 });
 
-describe('an own disk that cannot be read', () => {
-  test('is tried again after pauses that grow up to a minute, and begin anew when it was read', () => {
+describe('an unreadable local disk', () => {
+  test('is retried with a backoff of up to a minute, which resets after a success', () => {
     const stage = new Stage();
     const { sender, store, ended } = stage.source;
     const openView = store.openView.bind(store);
@@ -290,8 +289,8 @@ describe('an own disk that cannot be read', () => {
   });
 });
 
-describe('who gets one', () => {
-  test('two at once; the others in order', () => {
+describe('scheduling', () => {
+  test('two transfers run at once, and the others wait in order', () => {
     const stage = new Stage();
     const peers = ['n2', 'n3', 'n4', 'n5'];
     for (const peer of peers) stage.source.sender.start(peer);
@@ -306,7 +305,7 @@ describe('who gets one', () => {
     expect(stage.source.sender.begun).toBe(4);
   });
 
-  test('answers of other sendings and peers change nothing', () => {
+  test('responses for other transfers and peers are ignored', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     stage.run(10);
@@ -321,12 +320,12 @@ describe('who gets one', () => {
   });
 });
 
-describe('what the log keeps', () => {
-  test('entries after the oldest view, and after it ended until the peer goes on', () => {
+describe('the log is pinned', () => {
+  test('after the oldest view, until the peer resumes replication', () => {
     const stage = new Stage();
     expect(stage.source.sender.pinnedIndex).toBeUndefined();
     stage.source.sender.start('n2');
-    // Before the view is read, what is durable for certain.
+    // Until the view is read, the pin is the durable index.
     expect(stage.source.sender.pinnedIndex).toBe(30);
     stage.run(10);
     for (let i = 0; i < 5; i++) stage.source.write(1);
@@ -342,7 +341,7 @@ describe('what the log keeps', () => {
     expect(stage.source.sender.pinnedIndex).toBeUndefined();
   });
 
-  test('not for a peer that has lost what it had', () => {
+  test('except for a peer that has lost its data', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     stage.run(10);
@@ -353,7 +352,7 @@ describe('what the log keeps', () => {
     expect(stage.source.sender.pinnedIndex).toBeUndefined();
   });
 
-  test('not for a peer that does not go on within a minute, nor when this node leads no more', () => {
+  test('for at most a minute after a transfer, and only while this node leads', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     stage.run(10);
@@ -370,8 +369,8 @@ describe('what the log keeps', () => {
   });
 });
 
-describe('the receiver is further than this store', () => {
-  test('the sending waits until the store has caught up', () => {
+describe('the receiver is ahead of this store', () => {
+  test('the transfer waits until the store has caught up', () => {
     const stage = new Stage(10);
     stage.source.sender.start('n2');
     stage.run(10);
@@ -389,7 +388,7 @@ describe('the receiver is further than this store', () => {
     expect(first).toMatchObject({ part: 'history' });
   });
 
-  test('or ends after ten seconds', () => {
+  test('the transfer fails after ten seconds', () => {
     const stage = new Stage(10);
     stage.source.sender.start('n2');
     stage.run(10);
@@ -399,7 +398,7 @@ describe('the receiver is further than this store', () => {
   });
 });
 
-describe('answers that no receiver gives end the sending with PROTOCOL', () => {
+describe('invalid responses end the transfer with PROTOCOL', () => {
   test.each<[string, (stage: Stage) => void]>([
     ['a second cursor', (stage) => stage.cursor('n2')],
     ['a chunk that was not sent', (stage) => stage.answer('n2', 3, 'written')],
@@ -424,7 +423,7 @@ describe('answers that no receiver gives end the sending with PROTOCOL', () => {
     expect(stage.source.sender.bytesHeld).toBe(0);
   });
 
-  test('a cursor before the offer is of no sending', () => {
+  test('a cursor before the offer belongs to no transfer', () => {
     const stage = new Stage();
     stage.source.sender.start('n2');
     expect(() => stage.cursor('n2')).not.toThrow();
@@ -432,7 +431,7 @@ describe('answers that no receiver gives end the sending with PROTOCOL', () => {
     expect(stage.chunks()).toEqual([]);
   });
 
-  test('written for the end', () => {
+  test('the final chunk acknowledged as written instead of staged', () => {
     const stage = new Stage(1);
     stage.source.sender.start('n2');
     stage.run(10);

@@ -1,6 +1,6 @@
-// Whole sendings between members in virtual time: with links cut, senders changed and processes killed at
-// any point, under continuous writes, with damaged chunks. What is staged is always exactly the state of some
-// replica, and what was durable at the receiver is not sent again.
+// Complete snapshot transfers in virtual time, with cut links, changing senders, crashes at any point,
+// continuous writes and corrupt chunks. The staged store always equals the state of some replica, and data
+// that is durable at the receiver is not resent.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -22,7 +22,7 @@ function filled(world: World, nodeId: string, entries = 60, valueBytes = 200): M
   return machine;
 }
 
-/** Starts a sending now and again whenever it ends without success, as the core of a leader does. */
+/** Starts a transfer and restarts it after every failure, as a leader's Raft core does. */
 function keepSending(world: World, from: () => Machine, to: Machine): void {
   let seen = new Map<Machine, number>();
   const send = (): void => {
@@ -46,12 +46,12 @@ function expectStaged(world: World, receiver: Machine): void {
   expect(receiver.lines.filter((line) => line.startsWith('error'))).toEqual([]);
 }
 
-test('a sending ends with the records of its source', () => {
+test('a transfer delivers the records of its source', () => {
   const world = new World();
   const source = filled(world, 'n1');
   const target = world.machine('n2');
   source.sender.start('n2');
-  // Asked for again while it is under way: nothing more happens.
+  // A second request during the transfer has no effect.
   source.sender.start('n2');
   expectStaged(world, target);
   expect(world.time.run(1_000, () => source.ended.length > 0)).toBe(true);
@@ -69,7 +69,7 @@ test('neither side holds more than its window', () => {
   world.latencyMs = 5;
   world.chunkBytesMax = 200_000;
   const source = filled(world, 'n1', 40, 200);
-  // Values of the greatest size after many small ones, then small ones again.
+  // Maximum-size values after many small ones, then small ones again.
   for (let i = 0; i < 16; i++) source.write(1, 1_048_576);
   for (let i = 0; i < 60; i++) source.write(3, 200);
   const target = world.machine('n2');
@@ -94,7 +94,7 @@ test('neither side holds more than its window', () => {
 describe('faults at every point', () => {
   let known: { readonly frames: number; readonly batches: number; readonly bytes: number } | undefined;
 
-  /** Frames, batches of the receiver and bytes of an undisturbed sending. */
+  /** The frames, receiver batches and bytes of a fault-free transfer. */
   function undisturbed(): { readonly frames: number; readonly batches: number; readonly bytes: number } {
     if (known !== undefined) return known;
     const world = new World();
@@ -107,7 +107,7 @@ describe('faults at every point', () => {
     return known;
   }
 
-  test('the undisturbed sending has enough of them', () => {
+  test('a fault-free transfer has enough points to inject faults at', () => {
     const { frames, batches } = undisturbed();
     expect(frames).toBeGreaterThan(15);
     expect(batches).toBeGreaterThan(8);
@@ -177,7 +177,7 @@ describe('faults at every point', () => {
     }
   });
 
-  test('the receiver crashes again and again', () => {
+  test('the receiver crashes repeatedly', () => {
     const world = new World();
     const source = filled(world, 'n1', 30, 360);
     const target = world.machine('n2');
@@ -192,7 +192,7 @@ describe('faults at every point', () => {
   });
 });
 
-test('whatever happens in between, the end is the state of a replica', () => {
+test('after any sequence of faults, the result is the state of a replica', () => {
   const fault = fc.record({
     atMs: fc.integer({ min: 0, max: 120 }),
     kind: fc.constantFrom('cut', 'restartReceiver', 'restartSender', 'changeSender', 'write', 'lose', 'flip'),
@@ -233,7 +233,7 @@ test('whatever happens in between, the end is the state of a replica', () => {
   );
 });
 
-test('continuous writes: the end is close to what the source then held, on newer views', () => {
+test('under continuous writes, newer views keep the result close to the source', () => {
   const world = new World();
   world.latencyMs = 10;
   const source = filled(world, 'n1', 60, 360);
@@ -255,12 +255,12 @@ test('continuous writes: the end is close to what the source then held, on newer
   const index = target.staged[0]?.index ?? 0;
   expect(index).toBeGreaterThan(75);
   expect(source.views).toBeGreaterThan(1);
-  // At most `viewEntriesMax` behind when it went over to the sessions, and a few round trips since.
+  // At most `viewEntriesMax` behind when it moved on to the tables, plus a few round trips.
   expect(sentAtEnd - index).toBeLessThan(10 + 25);
   expect(source.ended).toEqual([]);
 });
 
-test('writes faster than the sending: it ends all the same', () => {
+test('a transfer finishes even if writes outpace it', () => {
   const world = new World();
   world.latencyMs = 20;
   world.chunkBytesMax = 500;
@@ -277,7 +277,7 @@ test('writes faster than the sending: it ends all the same', () => {
   expect(source.views).toBe(2);
 });
 
-/** One bit of a chunk changed on its way: of a value, a key or the hash. */
+/** Flips one bit of a chunk: in a value, a key or the hash. */
 function flipped(chunk: SnapshotChunk, where: number): SnapshotChunk {
   const [first, ...rest] = chunk.records;
   const { key, value } = defined(first, 'a record');
@@ -293,32 +293,35 @@ function flipped(chunk: SnapshotChunk, where: number): SnapshotChunk {
   return { ...chunk, hash: chunk.hash.replace(/^./, (digit) => (digit === '0' ? '1' : '0')) };
 }
 
-describe('a chunk that is not what was sent', () => {
-  test.each([0, 1, 2])('any one, changed at place %i, is refused; what was good stays', (where) => {
-    for (let target = 1; ; target++) {
-      const world = new World();
-      const source = filled(world, 'n1', 12, 360);
-      const receiver = world.machine('n2');
-      let chunks = 0;
-      let hit = false;
-      world.tamper = (frame) => {
-        if (frame.kind !== 'snapshotChunk' || ++chunks !== target || hit) return frame;
-        hit = true;
-        return flipped(frame, where);
-      };
-      keepSending(world, () => source, receiver);
-      expectStaged(world, receiver);
-      if (!hit) {
-        expect(target).toBeGreaterThan(5);
-        return;
+describe('a corrupt chunk', () => {
+  test.each([0, 1, 2])(
+    'with a bit flipped at position %i is rejected, and the valid data is kept',
+    (where) => {
+      for (let target = 1; ; target++) {
+        const world = new World();
+        const source = filled(world, 'n1', 12, 360);
+        const receiver = world.machine('n2');
+        let chunks = 0;
+        let hit = false;
+        world.tamper = (frame) => {
+          if (frame.kind !== 'snapshotChunk' || ++chunks !== target || hit) return frame;
+          hit = true;
+          return flipped(frame, where);
+        };
+        keepSending(world, () => source, receiver);
+        expectStaged(world, receiver);
+        if (!hit) {
+          expect(target).toBeGreaterThan(5);
+          return;
+        }
+        expect(receiver.receiver.failed).toBe(1);
+        expect(receiver.lines.join()).toMatch(/chunk \d+ of a snapshot has hash/);
+        expect(receiver.stores.removed).toEqual([]);
       }
-      expect(receiver.receiver.failed).toBe(1);
-      expect(receiver.lines.join()).toMatch(/chunk \d+ of a snapshot has hash/);
-      expect(receiver.stores.removed).toEqual([]);
-    }
-  });
+    },
+  );
 
-  /** Sends what `change` makes of each chunk, with a hash that fits. */
+  /** Sends each chunk as modified by `change`, with a matching hash. */
   function forge(change: (chunk: SnapshotChunk) => SnapshotChunk['records']): Machine {
     const world = new World();
     const source = filled(world, 'n1', 12, 360);
@@ -335,7 +338,7 @@ describe('a chunk that is not what was sent', () => {
     world.time.run(500);
     expect(receiver.staged).toEqual([]);
     expect(receiver.stores.removed).toEqual(['db-2']);
-    // The next sending begins from nothing, and ends well.
+    // The next transfer starts over and succeeds.
     expect(world.time.run(runLimitMs, () => source.ended.length === 1)).toBe(true);
     const before = source.sender.bytesSent;
     source.sender.start('n2');
@@ -346,7 +349,7 @@ describe('a chunk that is not what was sent', () => {
     return receiver;
   }
 
-  test('other values with a hash that fits: found at the end, both hashes named', () => {
+  test('wrong values with a matching chunk hash are detected at the end, and both hashes are reported', () => {
     const receiver = forge(({ part, records }) => (part === 'history' ? flippedValues(records) : records));
     const line = receiver.lines.find((text) => text.startsWith('error')) ?? '';
     const hashes = line.match(/[0-9a-f]{16}/g) ?? [];
@@ -354,7 +357,7 @@ describe('a chunk that is not what was sent', () => {
     expect(new Set(hashes).size).toBe(2);
   });
 
-  test('an applied record of another state', () => {
+  test('an applied record of a different state is rejected', () => {
     const receiver = forge(({ part, records }) => {
       const [record] = records;
       if (part !== 'end' || record === undefined) return records;
@@ -367,7 +370,7 @@ describe('a chunk that is not what was sent', () => {
   });
 });
 
-/** Other values, each record being in order by itself. */
+/** Changes the values while keeping each record well formed. */
 function flippedValues(records: SnapshotChunk['records']): SnapshotChunk['records'] {
   return records.map(({ key, value }) => {
     const { revision, sub } = placeOf(key) ?? { revision: 0, sub: 0 };

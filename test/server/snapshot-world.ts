@@ -1,6 +1,6 @@
-// Members that send and receive snapshots over links in memory, in virtual time: no promise, no clock of this
-// machine. Frames travel as bytes. Stores keep what was durable when their process crashed. A member's own
-// state grows only by what a test applies.
+// Members that exchange snapshots over in-memory links in virtual time, without promises or the real clock.
+// Frames travel as bytes, and stores keep their durable contents across crashes. A member's state changes
+// only when the test applies entries.
 
 import { KvorumError } from '../../src/base/errors.js';
 import type { Clock, Done, Report, NodeTimers, Timers } from '../../src/base/env.js';
@@ -41,7 +41,7 @@ export class VirtualTime {
     return task;
   }
 
-  /** Runs what is due until `isDone` or the time has passed. Whether it was done. */
+  /** Runs timers until `isDone` or the time has passed. Returns whether it is done. */
   run(forMs: number, isDone: () => boolean = () => false): boolean {
     const untilMs = this.nowMs + forMs;
     while (!isDone()) {
@@ -64,11 +64,11 @@ export class VirtualTime {
   }
 }
 
-/** The stores of one machine. What is not durable when its process crashes is gone. */
+/** The stores of one machine. A crash loses everything that is not durable. */
 export class MemoryStores implements Stores {
   readonly stores = new Map<string, MemoryStore>();
   readonly removed: string[] = [];
-  /** Batches that became durable, of all stores. */
+  /** The number of durable batches over all stores. */
   batches = 0;
   /** Called before a batch becomes durable. */
   onBatch: () => void = () => undefined;
@@ -104,7 +104,7 @@ export class MemoryStores implements Stores {
     this.later(() => done(undefined));
   }
 
-  /** The process is gone. */
+  /** Simulates a process crash. */
   crash(): void {
     this.life++;
     this.opened.clear();
@@ -148,20 +148,20 @@ export class MemoryStores implements Stores {
     this.deferOf(this.life)(run);
   }
 
-  /** Work takes half a millisecond, and ends unheard when the process is gone. */
+  /** Each operation takes half a millisecond, and never completes if the process crashes. */
   private deferOf(life: number): (run: () => void) => void {
     return (run) => void this.time.after(0.5, () => (life === this.life ? run() : undefined));
   }
 }
 
-/** All that a sending must bring, as text: not what a node has noted for itself. */
+/** Everything that a snapshot must transfer, as text. Node-local records are left out. */
 export function dump(snapshot: StoreSnapshot): string[] {
   return keptRecords(snapshot).map(
     ({ key, value }) => `${JSON.stringify(key)} ${Buffer.from(value).toString('hex')}`,
   );
 }
 
-/** What reaches the log of a member: level and text. */
+/** A member's log lines: level and text. */
 export type Lines = string[];
 
 function reportInto(lines: Lines, { clock, timers }: VirtualTime): Report<NodeEvent> {
@@ -174,16 +174,16 @@ function reportInto(lines: Lines, { clock, timers }: VirtualTime): Report<NodeEv
   return (event) => log.write(event);
 }
 
-/** One member: a source of snapshots, and a place where they are received. */
+/** One member, which can both send and receive snapshots. */
 export class Machine {
   readonly nodeId: string;
   readonly stores: MemoryStores;
   readonly lines: Lines = [];
   readonly ended: { readonly peer: string; readonly installed: boolean }[] = [];
-  /** What the sender found of the own store. */
+  /** The corruption errors that the sender reported. */
   readonly damage: Error[] = [];
   readonly staged: (StagedSnapshot & { readonly released: () => void })[] = [];
-  /** Own state, as a group of it is durable. */
+  /** The member's own state, as of the last flush. */
   store: MemoryStore;
   stateMachine: StateMachine;
   sender: SnapshotSender;
@@ -192,12 +192,12 @@ export class Machine {
   hasRoom = true;
   matchIndex = 0;
   stagingNumber = 2;
-  /** Opened so far by the sender. */
+  /** The number of views that the sender has opened. */
   views = 0;
   private readonly world: World;
   private sequence = 0;
   private life = 0;
-  /** The store answers at once: a test writes and loads at any moment, and nothing else happens meanwhile. */
+  /** Makes the store synchronous, so that a test can write and load without anything else running. */
   private answersAtOnce = false;
 
   constructor(world: World, nodeId: string) {
@@ -214,7 +214,7 @@ export class Machine {
     return `db-${this.stagingNumber}`;
   }
 
-  /** Applies and makes durable one entry of writes; keys are few, so that they die and come again. */
+  /** Applies and flushes one entry of writes. There are few keys, so they are deleted and recreated. */
   write(count: number, valueBytes = 20): void {
     const commands = Array.from({ length: count }, () => {
       const sequence = ++this.sequence;
@@ -243,14 +243,14 @@ export class Machine {
     return sequence % 5 === 0 ? del(key) : put(key, `${sequence} `.padEnd(valueBytes, 'x'));
   }
 
-  /** Takes over all that another member applied. */
+  /** Copies another member's applied state. */
   copyStateOf(other: Machine): void {
     this.store.restore(other.store.snapshot());
     this.stateMachine = this.loaded();
     this.sequence = other.sequence;
   }
 
-  /** A new process on what is durable. */
+  /** Starts a new process on the durable state. */
   restart(): void {
     this.world.cut(this.nodeId);
     this.life++;
@@ -290,7 +290,7 @@ export class Machine {
     return machine;
   }
 
-  /** Timers and links of this process: nothing of it happens once it is gone. */
+  /** The timers and links of this process, which stop working when it crashes. */
   private process(): { timers: Timers; send: (peer: string, frame: SnapshotFrame) => boolean } {
     const { life } = this;
     const { timers } = this.world.time;
@@ -346,22 +346,22 @@ export class Machine {
   }
 }
 
-/** Machines with a link each way between any two; what is on its way when a link is cut never arrives. */
+/** Machines with a link in each direction between any two. Frames in flight are lost when a link is cut. */
 export class World {
   readonly time = new VirtualTime();
   readonly machines = new Map<string, Machine>();
-  /** The records of every replica's store at each index: they are the same. */
+  /** The store contents at each index, which are the same on all replicas. */
   readonly states = new Map<number, StoreSnapshot>();
-  /** Links closed because of what came over them. */
+  /** Links closed for protocol violations. */
   readonly violations: string[] = [];
-  /** Changes a frame on its way, or drops it. */
+  /** Modifies or drops a frame in flight. */
   tamper: (frame: SnapshotFrame, from: string) => SnapshotFrame | undefined = (frame) => frame;
-  /** A link takes no more frames: `send` says so. */
+  /** Links on which `send` returns false. */
   full = new Set<string>();
   latencyMs = 1;
-  /** Of the chunks that machines made from now on send. */
+  /** The chunk size of machines created from now on. */
   chunkBytesMax = 4_000;
-  /** Bytes of frames that were sent and have not arrived, and the most there ever were. */
+  /** Bytes in flight, now and at their peak. */
   bytesOnTheWay = 0;
   bytesOnTheWayMost = 0;
   frames = 0;
@@ -396,8 +396,8 @@ export class World {
   }
 
   /**
-   * Cuts all links of a node, or of two nodes with each other. Both sides hear of it; new links are up at
-   * once.
+   * Cuts all links of a node, or those between two nodes. Both sides are notified, and new links come up
+   * immediately.
    */
   cut(nodeId: string, other?: string): void {
     for (const peer of other === undefined ? [...this.machines.keys()] : [other]) {

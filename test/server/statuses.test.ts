@@ -1,4 +1,4 @@
-// The status of a node: made once for all who ask in a turn, and asked for by one caller only so often.
+// Status requests: the status is computed once per tick, and each caller's pending requests are limited.
 
 import { describe, expect, test } from 'vitest';
 import { Statuses } from '../../src/server/front/statuses.js';
@@ -28,7 +28,7 @@ describe('the status', () => {
     expect(old.answers).toEqual([{ kind: 'status', requestId: 1, status: { pid: 1 } }]);
   });
 
-  test('is made once for all who ask in a turn', () => {
+  test('is computed once for all requests of a tick', () => {
     const { statuses, made } = world();
     const callers = Array.from({ length: 10 }, () => new FakeCaller());
     callers.forEach((caller, id) => statuses.ask(caller, id));
@@ -40,7 +40,7 @@ describe('the status', () => {
     );
   });
 
-  test('asked for in bulk is refused beyond a few, with the limit, and again when they are answered', () => {
+  test('is rejected beyond a few pending requests, with the limit, and served again afterwards', () => {
     const { statuses, made } = world();
     const [greedy, modest] = [new FakeCaller(), new FakeCaller()];
     for (let id = 0; id < 24_000; id++) statuses.ask(greedy, id);
@@ -59,7 +59,7 @@ describe('the status', () => {
     expect(greedy.answers.at(-1)).toMatchObject({ kind: 'status', requestId: 30_000 });
   });
 
-  test('is answered to a bounded number in a turn, and to the others in the next', () => {
+  test('is sent to a bounded number of callers per tick, and to the rest in the next', () => {
     const { statuses, made, woken } = world();
     const callers = Array.from({ length: 50 }, () => new FakeCaller());
     callers.forEach((caller) => statuses.ask(caller, 1));
@@ -71,7 +71,7 @@ describe('the status', () => {
     expect(made()).toBe(2);
   });
 
-  test('is not made for callers that are gone', () => {
+  test('is not computed for disconnected callers', () => {
     const { statuses, made } = world();
     const gone = new FakeCaller();
     statuses.ask(gone, 1);

@@ -39,7 +39,7 @@ function history(compacts: boolean): { early: Records; final: Records } {
 const sorted = (records: Records): StoreSnapshot =>
   [...records].map(([key, value]) => ({ key, value })).sort((a, b) => (a.key < b.key ? -1 : 1));
 
-/** Without the notes for removals, which a copy does without. */
+/** Leaves out the removal records, which a copy does not have. */
 const dump = (records: StoreSnapshot = []): string[] =>
   records
     .filter(({ key }) => !key.startsWith('G/'))
@@ -141,7 +141,7 @@ test('a rebuild survives a power cut at every step', () => {
   expect([...inUse]).toEqual(['db', 'db-2']);
 });
 
-test('a rebuild on a full disk stops the node, and is not taken for corruption', () => {
+test('a rebuild on a full disk stops the node, and is not mistaken for corruption', () => {
   const { final } = history(false);
   const bench = upgraded(
     benchWith(final),

@@ -1,4 +1,4 @@
-// The writer that brings the applied state to the store in groups.
+// The store writer, which flushes the applied state in batches.
 
 import { describe, expect, it } from 'vitest';
 import type { Done } from '../../src/base/env.js';
@@ -8,7 +8,7 @@ import { StoreWriter, type StoreWriterContext } from '../../src/server/replica/s
 import { FakeStore } from '../kv/fake-store.js';
 import { command, machineOf, openMachine, put } from '../kv/helpers.js';
 
-/** Time stands still; what waits for a timer is put into `timers`. */
+/** Time is frozen. Timer callbacks are collected in `timers`. */
 function envOf(timers: (() => void)[]): StoreWriterContext['env'] {
   return {
     clock: { nowMs: () => 0, wallMs: () => 0 },
@@ -21,7 +21,7 @@ function envOf(timers: (() => void)[]): StoreWriterContext['env'] {
   };
 }
 
-/** A writer whose batches end when the test says so. */
+/** A writer whose batches the test completes. */
 function heldWriter(): {
   batches: Done[];
   timers: (() => void)[];
@@ -53,7 +53,7 @@ function heldWriter(): {
   return { batches, timers, stateMachine, writer, applyNoop };
 }
 
-it('writes at once what somebody waits for, also behind a batch under way', () => {
+it('flushes immediately on request, even after a batch in progress', () => {
   const { batches, timers, stateMachine, writer, applyNoop } = heldWriter();
   applyNoop(1);
   writer.hasten();
@@ -66,7 +66,7 @@ it('writes at once what somebody waits for, also behind a batch under way', () =
   expect([batches.length, timers.length]).toEqual([0, 2]);
 });
 
-it('writes entries without effects that were applied while a batch was under way', () => {
+it('flushes entries without effects that were applied during a batch', () => {
   const { batches, timers, stateMachine, applyNoop } = heldWriter();
   applyNoop(1);
   timers.shift()?.();
@@ -78,7 +78,7 @@ it('writes entries without effects that were applied while a batch was under way
   expect(stateMachine.durableAppliedIndex).toBe(2);
 });
 
-it('ends the node when a batch fails, and takes nothing of it for durable', () => {
+it('stops the node when a batch fails, and treats none of it as durable', () => {
   const store = new FakeStore();
   const timers: (() => void)[] = [];
   const failures: Error[] = [];
@@ -97,7 +97,7 @@ it('ends the node when a batch fails, and takes nothing of it for durable', () =
   expect(stateMachine.durableAppliedIndex).toBe(0);
 });
 
-describe('what compaction has made superfluous', () => {
+describe('compacted history', () => {
   const store = new FakeStore();
   const timers: (() => void)[] = [];
   const stateMachine = openMachine(store);
@@ -125,7 +125,7 @@ describe('what compaction has made superfluous', () => {
     }
   };
 
-  it('is removed once that is durable, and nobody needs it', () => {
+  it('is removed once the compaction is durable and no reader needs it', () => {
     apply(put('a', '1'), put('a', '2'), put('b', '1'), put('a', '3'), { kind: 'compact', revision: 4 });
     writer.remove();
     settle();
@@ -140,12 +140,12 @@ describe('what compaction has made superfluous', () => {
     expect(stateMachine.removal.isDue).toBe(false);
   });
 
-  it('waits for the group under way, and its end for the last of it', () => {
+  it('waits for the flush in progress, and a drain waits for the removal', () => {
     apply(put('a', '4'), { kind: 'compact', revision: 5 });
     settle();
     apply(put('c', '1'));
     timers.shift()?.();
-    // The batch of the group is on its way.
+    // The flush is in progress.
     writer.remove();
     store.drain();
     let isDrained = false;

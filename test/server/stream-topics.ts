@@ -1,5 +1,5 @@
-// Topics that only tests have. `numbers`: as many frames as the argument asks for, each beginning with its
-// place in the stream. `held`: a source that gives what its test puts into it.
+// Stream topics for tests. `numbers` produces the requested number of frames, each starting with its position
+// in the stream. `held` produces the frames that the test supplies.
 
 import { KvorumError } from '../../src/base/errors.js';
 import type { Caller } from '../../src/server/front/caller.js';
@@ -7,7 +7,7 @@ import type { StreamOut, StreamSource, StreamTopic } from '../../src/server/fron
 
 export interface NumbersArgument {
   readonly count: number;
-  /** Of each frame; at least 4. */
+  /** Bytes per frame, at least 4. */
   readonly bytes: number;
 }
 
@@ -19,7 +19,7 @@ export function numberOf(payload: Uint8Array): number {
   return new DataView(payload.buffer, payload.byteOffset).getUint32(0);
 }
 
-/** Counts what is open and how often it was asked. */
+/** Counts open streams and polls. */
 export class Numbers implements StreamTopic {
   openNow = 0;
   asked = 0;
@@ -42,7 +42,7 @@ export class Numbers implements StreamTopic {
   }
 }
 
-/** One stream of the topic `held`, in the test's hands. */
+/** One stream of the topic `held`, controlled by the test. */
 export class HeldSource implements StreamSource {
   readonly argument: string;
   readonly out: StreamOut;

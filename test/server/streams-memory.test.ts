@@ -1,10 +1,10 @@
-// What a client can make a node keep by its streams.
+// How much memory a client can make a node hold through streams.
 
 import { expect, test } from 'vitest';
 import { survivorsOf } from '../survivors.js';
 import { ClientsWorld } from './clients-world.js';
 
-test('streams that are opened and closed by a client that does not read do not gather', async () => {
+test('streams opened and closed by a client that does not read do not accumulate', async () => {
   const world = new ClientsWorld({ streamsMax: 10 });
   world.connect(1);
   world.buffered.set(1, 100_000_000);
@@ -22,7 +22,7 @@ test('streams that are opened and closed by a client that does not read do not g
   }
   expect([closed.length, world.closed.size]).toEqual([499, 0]);
   expect(await survivorsOf(closed)).toBeLessThanOrEqual(40);
-  // The one that is open has kept its turn.
+  // The open stream has kept its position in the queue.
   world.buffered.set(1, 0);
   world.clients.drained(1);
   world.turns();

@@ -1,6 +1,6 @@
-// Streams between production nodes and clients in the virtual world: over links with latency and a bound on
-// their bandwidth, with readers that are fast, slow or cut off. What a node was asked for and no reader has
-// yet is what is buffered for it, wherever it is.
+// Streams between production nodes and clients in the simulator, over links with latency and limited
+// bandwidth, with fast, slow and disconnected readers. Any frame that was produced but not yet read counts as
+// buffered, wherever it is.
 
 import { describe, expect, test } from 'vitest';
 import type { LinkId } from '../../src/base/env.js';
@@ -36,7 +36,7 @@ class StreamWorld {
     return this.world.scheduler.nowUs / 1_000;
   }
 
-  /** Lets events happen until the condition holds. */
+  /** Runs events until the condition holds. */
   until(condition: () => boolean, what: string, each: () => void = () => undefined): void {
     const giveUpUs = this.world.scheduler.nowUs + 120_000_000;
     while (!condition()) {
@@ -46,7 +46,7 @@ class StreamWorld {
     expect(this.world.violations.list).toEqual([]);
   }
 
-  /** A client that speaks in frames, connected to node n1. */
+  /** A raw-frame client connected to node n1. */
   connect(name: string): RawClient {
     const client = new RawClient(this.world, name, 100 + this.clients++);
     this.until(() => client.isGreeted, `the greeting of ${name}`);
@@ -61,7 +61,7 @@ class StreamWorld {
   }
 }
 
-/** Reads one stream of numbers, giving credit as it reads, and keeps everything else. */
+/** Reads one stream of numbers, granting credit as it reads, and records all other frames. */
 class RawClient {
   readonly name: string;
   readonly numbers: number[] = [];
@@ -70,7 +70,7 @@ class RawClient {
   isClosed = false;
   end: string | undefined;
   endMs = 0;
-  /** How long it is busy with each frame. */
+  /** The processing time per frame. */
   delayMs = 0;
   private readonly env: ClientEnv;
   private readonly link: LinkId;
@@ -125,7 +125,7 @@ class RawClient {
       if (this.end === undefined) this.say({ kind: 'streamCredit', requestId, bytes: payload.length });
     };
     if (this.delayMs === 0) give();
-    // One frame after the other: it is busy with those before.
+    // Frames are processed one after the other.
     else this.env.timers.set(this.delayMs * this.numbers.length - this.sinceFirstMs(), give);
   }
 
@@ -138,8 +138,8 @@ class RawClient {
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
 
-describe.each([1, 2, 3])('streams over links of the virtual world, seed %i', (seed) => {
-  test('are complete and in order for the fast, the slow, and one on a narrow way; one is cut', () => {
+describe.each([1, 2, 3])('streams over simulated links, seed %i', (seed) => {
+  test('are complete and in order for fast, slow and low-bandwidth readers, while another is disconnected', () => {
     const streams = new StreamWorld(seed);
     const { world, topics } = streams;
     const [fast, slow, narrow, cut] = ['fast', 'slow', 'narrow', 'cut'].map((name) => streams.connect(name));
@@ -159,7 +159,7 @@ describe.each([1, 2, 3])('streams over links of the virtual world, seed %i', (se
     streams.until(() => cut.numbers.length >= 500, 'half of what is cut', look);
     world.network.reset([['n1', 'cut']]);
     streams.until(() => fast.end !== undefined, 'the fast one', look);
-    // By then the slow ones had hardly begun.
+    // By then the slow readers had barely started.
     expect(slow.numbers.length).toBeLessThan(50);
     expect(narrow.numbers.length).toBeLessThan(500);
     streams.until(() => slow.end !== undefined && narrow.end !== undefined, 'the slow ones', look);
@@ -171,7 +171,7 @@ describe.each([1, 2, 3])('streams over links of the virtual world, seed %i', (se
     expect(narrow.numbers).toEqual(upTo(1_000));
     expect(cut.numbers).toEqual(upTo(cut.numbers.length));
     expect(cut.numbers.length).toBeLessThan(100_000);
-    // Credit bounds what is under way to the one, its connection's backlog what is to the other.
+    // Credit bounds the frames in flight to one reader, and the send buffer bounds those to the other.
     expect(most.slow).toBe(8);
     expect(most.narrow).toBeGreaterThan(100);
     expect(most.narrow * frameBytes).toBeLessThan(200_000);
@@ -179,7 +179,7 @@ describe.each([1, 2, 3])('streams over links of the virtual world, seed %i', (se
     expect(world.machines.map(({ node }) => node?.isReady)).toEqual([true, true, true]);
   });
 
-  test('leave the other requests of a connection alone while they wait for credit', () => {
+  test('do not block other requests on their connection while they wait for credit', () => {
     const streams = new StreamWorld(seed);
     const client = streams.connect('slow');
     client.delayMs = 1_000_000;
@@ -196,7 +196,7 @@ describe.each([1, 2, 3])('streams over links of the virtual world, seed %i', (se
     expect(client.numbers).toHaveLength(100);
   });
 
-  test('end with their node: in order, or killed', () => {
+  test('end when their node stops or is killed', () => {
     const streams = new StreamWorld(seed);
     const { world, held } = streams;
     for (const how of ['stop', 'kill'] as const) {
@@ -229,7 +229,7 @@ describe('the client engine', () => {
     end: KvorumError | 'OK' | undefined;
   }
 
-  /** Reads a stream of numbers by the engine; `delayMs` for each frame. */
+  /** Reads a stream of numbers through the engine, taking `delayMs` per frame. */
   function read(streams: StreamWorld, name: string, topic: string, count: number, creditBytes: number): Read {
     const engine = streams.engine(name);
     let isConnected = false;
@@ -250,7 +250,7 @@ describe('the client engine', () => {
     return found;
   }
 
-  test('reads a stream to its end with a small window, and is told why one cannot be', () => {
+  test('reads a stream to its end with a small window, and reports why a stream cannot be opened', () => {
     const streams = new StreamWorld(4);
     const whole = read(streams, 'c1', 'fast', 1_000, 3_000);
     const unknown = read(streams, 'c2', 'nothing', 1, 1_000);
@@ -260,7 +260,7 @@ describe('the client engine', () => {
     expect(streams.topics.fast.openNow).toBe(0);
   });
 
-  test('is told when the connection under its stream is lost', () => {
+  test('reports when the connection of its stream is lost', () => {
     const streams = new StreamWorld(5);
     const lost = read(streams, 'c1', 'cut', 1_000_000, 30_000);
     streams.until(() => lost.numbers.length > 300, 'some of it');

@@ -1,4 +1,4 @@
-// Streams of a node: order, credit, turns, slow readers, ends, and what clients may not do.
+// A node's streams: order, credit, fairness, slow readers, ends, and protocol violations.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -33,7 +33,7 @@ function connected(...links: readonly LinkId[]): ClientsWorld {
   return world;
 }
 
-/** Opens a stream of what the test puts into it. */
+/** Opens a stream whose frames the test supplies. */
 function held(world: ClientsWorld, link: LinkId, requestId: number, creditBytes = 1_000): HeldSource {
   world.say(link, openHeld(requestId, creditBytes));
   const source = world.held.sources.at(-1);
@@ -41,7 +41,7 @@ function held(world: ClientsWorld, link: LinkId, requestId: number, creditBytes 
   return source;
 }
 
-/** The data that came over a link, by stream, as the lengths of its frames; checks that they are in order. */
+/** The stream id and length of each data frame sent over a link. Checks that they are in order. */
 function lengths(world: ClientsWorld, link: LinkId, next = new Map<number, number>()) {
   const found: [requestId: number, length: number][] = [];
   for (const { requestId, sequence, payload } of data(world, link)) {
@@ -56,8 +56,8 @@ function data(world: ClientsWorld, link: LinkId): StreamData[] {
   return world.take(link).filter((frame) => frame.kind === 'streamData');
 }
 
-describe('a turn', () => {
-  test('asks no reader on once its slice is over, within a stream and between streams', () => {
+describe('a tick', () => {
+  test('stops polling once its time slice is over, within a stream and between streams', () => {
     const world = connected(1);
     const sources = [1, 2, 3].map((requestId) => held(world, 1, requestId, 1_000));
     world.turns();
@@ -75,7 +75,7 @@ describe('a turn', () => {
 });
 
 describe('a stream', () => {
-  test('brings its frames in order, then its end, and lets its source go', () => {
+  test('delivers its frames in order, then its end, and releases its source', () => {
     const world = connected(1);
     world.say(1, openNumbers(7, 5, 10, 1_000));
     world.turns();
@@ -94,7 +94,7 @@ describe('a stream', () => {
     expect([world.numbers.openNow, world.streams.count]).toEqual([0, 0]);
   });
 
-  test('knows its argument and who asks', () => {
+  test('passes its argument and caller to the topic', () => {
     const world = connected(1);
     world.say(1, openHeld(1, 10, 'what'));
     const [source] = world.held.sources;
@@ -104,7 +104,7 @@ describe('a stream', () => {
     expect(source?.caller.isGone).toBe(true);
   });
 
-  test('is silent while its source has nothing, and goes on when it is woken', () => {
+  test('is idle while its source is empty, and resumes when it is woken', () => {
     const world = connected(1);
     const source = held(world, 1, 1);
     world.turns();
@@ -112,13 +112,13 @@ describe('a stream', () => {
     source.put(3, 4);
     world.turns();
     expect(lengths(world, 1).map(([, length]) => length)).toEqual([3, 4]);
-    // Asked until it had nothing, and not again.
+    // It was polled until it was empty, and not again.
     world.isWoken = true;
     world.turns();
     expect(source.asked).toBe(4);
   });
 
-  test('is woken while it is being asked', () => {
+  test('can be woken while it is being polled', () => {
     const world = connected(1);
     const source = held(world, 1, 1);
     source.onNext = () => {
@@ -129,7 +129,7 @@ describe('a stream', () => {
     expect(lengths(world, 1)).toEqual([[1, 9]]);
   });
 
-  test('that ends while it is asked gives that frame first, and lets its source go after it', () => {
+  test('that ends during a poll sends that frame first, and then releases its source', () => {
     const world = connected(1);
     const source = held(world, 1, 1);
     source.put(5, 6);
@@ -143,7 +143,7 @@ describe('a stream', () => {
     expect([source.closed, source.asked]).toEqual([1, 1]);
   });
 
-  test('does not count as a request that waits', () => {
+  test('does not count as a pending request', () => {
     const world = new ClientsWorld({ requestsMax: 1 });
     world.connect(1);
     for (const id of [1, 2, 3]) held(world, 1, id).put(5);
@@ -157,7 +157,7 @@ describe('a stream', () => {
   });
 });
 
-/** Wakes before it has anything to give, and again when it has. */
+/** Wakes the stream once before it has a frame, and again when it has one. */
 function setOnce(source: HeldSource): void {
   source.out.wake();
   source.frames.push(new Uint8Array(9));
@@ -165,12 +165,12 @@ function setOnce(source: HeldSource): void {
 }
 
 describe('credit', () => {
-  test('is what a stream may send; the last frame may be larger', () => {
+  test('limits what a stream sends, but the last frame may exceed it', () => {
     const world = connected(1);
     const source = held(world, 1, 1, 10);
     source.put(6, 100, 1, 1);
     world.turns();
-    // 10 allows 6, 4 allows 100, and there are 96 too many.
+    // A credit of 10 allows 6 bytes, the remaining 4 allow 100, and the credit ends at -96.
     expect(lengths(world, 1).map(([, length]) => length)).toEqual([6, 100]);
     const { asked } = source;
     const next = new Map([[1, 2]]);
@@ -199,7 +199,7 @@ describe('credit', () => {
     expect(world.streams.count).toBe(0);
   });
 
-  test('that came late for a stream which has ended is ignored, and so is a late close', () => {
+  test('for a stream that has ended is ignored, and so is a late close', () => {
     const world = connected(1);
     const source = held(world, 1, 5);
     source.out.end('OK', '');
@@ -213,7 +213,7 @@ describe('credit', () => {
 });
 
 describe('a slow reader', () => {
-  test('out of credit is never cut off, lets nothing grow, and holds up nobody', () => {
+  test('without credit is never disconnected, accumulates nothing, and delays no others', () => {
     const world = connected(1, 2);
     world.say(1, openNumbers(1, 1_000_000, 100, 500));
     world.say(2, openNumbers(1, 1_000, 100, 1_000_000));
@@ -229,7 +229,7 @@ describe('a slow reader', () => {
     expect(data(world, 1)).toHaveLength(1);
   });
 
-  test('whose link takes nothing is given only what a connection may hold, until it has drained', () => {
+  test('whose link is blocked gets only one send buffer of frames until it drains', () => {
     const world = connected(1, 2);
     world.stuck.add(1);
     world.say(1, openNumbers(1, 1_000_000, 1_000, 16_000_000));
@@ -253,7 +253,7 @@ describe('a slow reader', () => {
     expect(world.buffered.get(1)).toBeLessThan(140_000);
   });
 
-  test('leaves its connection to requests: their answers go first', () => {
+  test('does not block requests on its connection, whose responses go first', () => {
     const world = connected(1);
     world.say(1, openNumbers(1, 1_000_000, 1_000, 16_000_000));
     world.turn();
@@ -270,8 +270,8 @@ describe('a slow reader', () => {
   });
 });
 
-describe('turns', () => {
-  test('are of a bounded size, whatever there is to send', () => {
+describe('ticks', () => {
+  test('send a bounded amount, however much is ready', () => {
     const world = connected(1);
     world.say(1, openNumbers(1, 1_000, 1_000, 16_000_000));
     world.turn();
@@ -283,7 +283,7 @@ describe('turns', () => {
     expect(data(world, 1)).toHaveLength(1_000 - first);
   });
 
-  test('go round all connections, however many streams one of them has', () => {
+  test('serve all connections round-robin, however many streams one has', () => {
     const world = connected(1, 2);
     for (let id = 1; id <= 500; id++) world.say(1, openNumbers(id, 1_000, 1_000, 16_000_000));
     world.say(2, openNumbers(1, 100, 1_000, 16_000_000));
@@ -296,7 +296,7 @@ describe('turns', () => {
     expect(turns).toBeLessThan(10);
   });
 
-  test('go round all streams of a connection', () => {
+  test('serve all streams of a connection round-robin', () => {
     const world = connected(1);
     for (let id = 1; id <= 100; id++) world.say(1, openNumbers(id, 1_000, 1_000, 16_000_000));
     const seen: number[] = [];
@@ -304,13 +304,13 @@ describe('turns', () => {
       world.turn();
       for (const { requestId } of data(world, 1)) seen.push(requestId);
     }
-    // Nobody had much more than the last one to come.
+    // No stream got much more than the last one served.
     expect(seen.length).toBeLessThan(100 * 40);
     const order = seen.filter((id, i) => seen.indexOf(id) === i);
     expect(order).toEqual(Array.from({ length: 100 }, (_, i) => i + 1));
   });
 
-  test('go on when the one that took a whole slice has nothing more', () => {
+  test('continue when a stream that used a whole slice has nothing more', () => {
     const world = connected(1);
     const [first, second] = [held(world, 1, 1, 1), held(world, 1, 2)];
     first.put(100_000);
@@ -322,7 +322,7 @@ describe('turns', () => {
     ]);
   });
 
-  test('are not more for a stream that was woken more often', () => {
+  test('give no extra share to a stream that was woken more often', () => {
     const world = connected(1);
     const first = held(world, 1, 1, 1_000_000);
     for (let i = 0; i < 200; i++) first.put(1_000);
@@ -331,7 +331,7 @@ describe('turns', () => {
     expect(lengths(world, 1).some(([requestId]) => requestId === 2)).toBe(true);
   });
 
-  test('are shared by many connections, and end when they have taken their time or bytes', () => {
+  test('are shared by many connections, and end when their time or byte budget is spent', () => {
     const world = connected(...Array.from({ length: 50 }, (_, i) => i + 1));
     for (let link = 1; link <= 50; link++) {
       for (let id = 1; id <= 8; id++) world.say(link, openNumbers(id, 1_000, 10_000, 16_000_000));
@@ -346,7 +346,7 @@ describe('turns', () => {
     for (let link = served + 1; link <= 50; link++) expect(data(world, link).length).toBeGreaterThan(0);
   });
 
-  test('end when their time is over', () => {
+  test('end when their time slice is over', () => {
     const world = connected(1, 2, 3);
     for (const link of [1, 2, 3]) {
       const source = held(world, link, 1);
@@ -362,8 +362,8 @@ describe('turns', () => {
   });
 });
 
-describe('the end of a connection or of a stream by its client', () => {
-  test('lets the sources go, once each, and gives up their places', () => {
+describe('closing a connection or a stream from the client', () => {
+  test('releases each source once, and frees its slot', () => {
     const world = connected(1, 2);
     const [a, b, c, d] = [held(world, 1, 1), held(world, 1, 2), held(world, 2, 1), held(world, 2, 2)];
     for (const source of [a, b, c, d]) source.put(5, 5);
@@ -377,7 +377,7 @@ describe('the end of a connection or of a stream by its client', () => {
       [2, 5],
     ]);
     expect(world.take(1)).toEqual([]);
-    // What a source does after that has no effect.
+    // Later calls from a source have no effect.
     for (const source of [a, c]) {
       source.put(1);
       source.out.end('OK', '');
@@ -389,7 +389,7 @@ describe('the end of a connection or of a stream by its client', () => {
     expect(world.streams.count).toBe(0);
   });
 
-  test('does not mind a source that fails to close', () => {
+  test('tolerates a source that fails to close', () => {
     const world = connected(1, 2);
     const source = held(world, 1, 1);
     source.onClose = () => {
@@ -410,7 +410,7 @@ describe('a source that fails', () => {
     expect(world.streams.count).toBe(1);
   };
 
-  test('with an error of kvorum ends its stream with that code, after what came before', () => {
+  test('with a KvorumError ends its stream with that code, after the earlier frames', () => {
     const world = connected(1, 2);
     const source = held(world, 1, 1);
     source.put(5);
@@ -443,7 +443,7 @@ describe('a source that fails', () => {
     rest(world);
   });
 
-  test('because the store is damaged stops the node: it is not for this connection alone', () => {
+  test('because the store is corrupt stops the node', () => {
     const damage = new KvorumError('CORRUPT', 'rotten');
     const world = connected(1);
     const source = held(world, 1, 1);
@@ -458,7 +458,7 @@ describe('a source that fails', () => {
     expect(() => world.say(1, openHeld(2))).toThrow(damage);
   });
 
-  test('carries the largest frame there may be', () => {
+  test('a frame of the maximum size is not a failure', () => {
     const world = connected(1);
     held(world, 1, 1).put(wireLimits.streamPayloadBytesMax, 1);
     world.turns();
@@ -476,7 +476,7 @@ describe('a stream that cannot be opened', () => {
     return [end.requestId, end.code, end.message];
   }
 
-  test('because there is no such topic is told so by its end', () => {
+  test('because its topic is unknown ends with an error', () => {
     const world = connected(1);
     for (const [i, topic] of ['nothing', 'constructor', '__proto__'].entries()) {
       const open = {
@@ -492,7 +492,7 @@ describe('a stream that cannot be opened', () => {
     expect(world.closed.size).toBe(0);
   });
 
-  test('because its topic refuses it has the code of that, and is not open', () => {
+  test('because its topic rejects it ends with that code, and is not counted as open', () => {
     const world = connected(1);
     expect(endOf(world, openNumbers(1, 0, 1, 1))).toEqual([
       1,
@@ -505,14 +505,14 @@ describe('a stream that cannot be opened', () => {
     expect(world.streams.count).toBe(0);
   });
 
-  test('because it ended while it was opened lets its source go', () => {
+  test('because it ended while opening releases its source', () => {
     const world = connected(1);
     world.held.onOpen = ({ out }) => out.end('OK', 'nothing to say');
     expect(endOf(world, openHeld(1))).toEqual([1, 'OK', 'nothing to say']);
     expect([world.held.sources[0]?.closed, world.held.sources[0]?.asked]).toEqual([1, 0]);
   });
 
-  test('because there are too many on the connection or the node, until one ends', () => {
+  test('because of the connection or node limit succeeds once another stream ends', () => {
     const world = new ClientsWorld({ streamsMax: 3, nodeStreamsMax: 5 });
     world.connect(1);
     world.connect(2);
@@ -533,7 +533,7 @@ describe('a stream that cannot be opened', () => {
     expect(world.streams.count).toBe(5);
   });
 
-  test('over and over, by a client that reads nothing of it, costs that client its connection', () => {
+  test('repeatedly, by a client that does not read the errors, closes that connection', () => {
     const world = new ClientsWorld({ streamsMax: 3 });
     world.connect(1);
     world.connect(2);
@@ -552,7 +552,7 @@ describe('a stream that cannot be opened', () => {
   });
 });
 
-describe('what no client that follows the rules does', () => {
+describe('protocol violations', () => {
   const cases: readonly (readonly [string, ClientFrame, RegExp])[] = [
     ['credit for a stream never opened', credit(3, 1), /stream 3 was never opened/],
     ['closing a stream never opened', close(3), /stream 3 was never opened/],
@@ -565,7 +565,7 @@ describe('what no client that follows the rules does', () => {
     ],
   ];
 
-  test.each(cases)('%s: ends its connection, and nothing else', (_, frame, reason) => {
+  test.each(cases)('%s closes only its connection', (_, frame, reason) => {
     const world = connected(1, 2);
     const [source, other] = [held(world, 1, 2, 50), held(world, 2, 2)];
     world.turns();
@@ -579,7 +579,7 @@ describe('what no client that follows the rules does', () => {
     expect(lengths(world, 2)).toEqual([[2, 4]]);
   });
 
-  test('credit up to the window is none of it', () => {
+  test('credit up to the window is not a violation', () => {
     const world = connected(1);
     held(world, 1, 1, 50);
     world.say(1, credit(1, wireLimits.streamCreditBytesMax - 50));

@@ -1,5 +1,5 @@
-// Three nodes with certificates, as processes run them: they form a cluster, take new certificates while they
-// run, and let nobody in who lost their trust.
+// Three nodes with certificates: they bootstrap a cluster, reload certificates while running, and reject
+// peers and clients that are no longer trusted.
 
 import { createPublicKey } from 'node:crypto';
 import { mkdtempSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,12 +30,12 @@ interface TlsCluster {
   readonly ports: readonly number[];
   readonly healthPort: number;
   readonly config: ClusterConfig;
-  /** In one step, as somebody would who must not be seen halfway. */
+  /** Writes the file atomically. */
   write(name: string, text: string): void;
   give(id: string, leaf: TestLeaf): void;
 }
 
-/** `isSecure`: from its first start on. Its files and its `config` are there in any case. */
+/** `isSecure` enables TLS from the first start. The certificate files and `config` exist either way. */
 async function startCluster(authority: TestAuthority, isSecure = true, settings = {}): Promise<TlsCluster> {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-tls-'));
   closers.push(() => rmSync(folder, { recursive: true, force: true }));
@@ -86,7 +86,7 @@ function comeAs(leaf: TestLeaf, port: number): Guest {
 const termsOf = ({ servers }: TlsCluster): number[] => servers.map((server) => server.status().term);
 
 describe('a cluster with certificates', () => {
-  test('is used by the client library like any other', async () => {
+  test('works with the client library', async () => {
     const authority = authorityOf();
     const { ports } = await startCluster(authority);
     const endpoints = ports.map((port) => `127.0.0.1:${port}`);
@@ -112,7 +112,7 @@ describe('a cluster with certificates', () => {
     await until(isRefused({}, 'TLS'), 'the refusal of a client without TLS');
   });
 
-  test('serves users of it, and health checks on an address of their own', async () => {
+  test('serves its users, and health checks on a separate address', async () => {
     const authority = authorityOf();
     const { ports, healthPort } = await startCluster(authority);
     const guest = comeAs(issued(authority, 'user/orders'), ports[0] ?? 0);
@@ -130,7 +130,7 @@ describe('a cluster with certificates', () => {
     expect(await statusOf('/metrics')).toBe(404);
   });
 
-  test('is made of one without them by restarting its nodes one after the other', async () => {
+  test('can be migrated from plain text by a rolling restart', async () => {
     const authority = authorityOf();
     const cluster = await startCluster(authority, false);
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
@@ -150,7 +150,7 @@ describe('a cluster with certificates', () => {
     };
     await restart(0);
     await before.put('greeting', 'by those without');
-    // The cluster changes sides.
+    // The majority switches to TLS.
     await restart(1);
     await using after = await connectClient({
       endpoints,
@@ -167,7 +167,7 @@ describe('a cluster with certificates', () => {
     await until(applied, 'all three to have what was written');
   });
 
-  test('takes another authority in steps, without another leader', async () => {
+  test('rotates its CA in steps, without a leader change', async () => {
     const [old, next] = [authorityOf(), authorityOf()];
     const cluster = await startCluster(old, true, steadyLeader);
     const terms = termsOf(cluster);
@@ -182,7 +182,8 @@ describe('a cluster with certificates', () => {
     const writing = (async (): Promise<void> => {
       while (!stopping.signal.aborted) await client.put('stock', String(++written));
     })();
-    // Both are trusted; then all show a certificate of the new one; then the old one is trusted no more.
+    // First both CAs are trusted, then all nodes present certificates of the new one, then the old one is
+    // removed.
     cluster.write('ca.crt', old.pem + next.pem);
     for (const server of cluster.servers) server.reload(() => cluster.config);
     for (const id of ids) cluster.give(id, issued(next, `node/${id}`));
@@ -203,12 +204,12 @@ describe('a cluster with certificates', () => {
     const before = written;
     await until(() => written > before + 1, 'further writes');
     stopping.abort();
-    // None has failed.
+    // No write has failed.
     await writing;
     expect(termsOf(cluster)).toEqual(terms);
   });
 
-  test('tells a client so at once that is denied, but not one that can show another', async () => {
+  test('fails a denied client immediately, unless it can present another certificate', async () => {
     const authority = authorityOf();
     const cluster = await startCluster(authority);
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
@@ -236,7 +237,7 @@ describe('a cluster with certificates', () => {
     await other.put('greeting', 'again');
   });
 
-  test('cuts off whoever is denied, and keeps what it has when a file is broken', async () => {
+  test('disconnects denied identities, and keeps its certificates when a file is broken', async () => {
     const authority = authorityOf();
     const cluster = await startCluster(authority);
     const [port = 0] = cluster.ports;
@@ -253,7 +254,7 @@ describe('a cluster with certificates', () => {
   });
 });
 
-describe('a node is not started', () => {
+describe('a node does not start', () => {
   const members = (address: string): object[] => [{ id: 'n1', address }];
 
   test.each([
@@ -267,7 +268,7 @@ describe('a node is not started', () => {
     await expect(started).rejects.toThrow(words);
   });
 
-  test('with tls and no name, or a name that is none', () => {
+  test('with tls and a missing or invalid name', () => {
     const parse = (more: object) => () => parseClusterConfig({ ...more, members: members('a:1') }, 'file');
     expect(parse({ tls: {} })).toThrow('file: name is missing');
     expect(parse({ name: 'a/b', tls: {} })).toThrow('file: name must be 1 to 64 letters');

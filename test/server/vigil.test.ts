@@ -3,7 +3,7 @@ import { RoundTrip } from '../../src/raft/round-trip.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { Vigil, type VigilContext } from '../../src/server/replica/vigil.js';
 
-/** A member of three whose surroundings the test sets. */
+/** A member of three whose environment the test controls. */
 function world() {
   const state = {
     now: 1_000,
@@ -42,8 +42,8 @@ function world() {
   return { state, events, told, vigil, kinds };
 }
 
-describe('what is not well', () => {
-  test('a disk is slow, hangs and is quick again, each told once', () => {
+describe('the health monitor', () => {
+  test('reports once each that a disk is slow, hung and fast again', () => {
     const { state, vigil, kinds } = world();
     vigil.check();
     expect([kinds(), vigil.trouble]).toEqual([[], '']);
@@ -63,7 +63,7 @@ describe('what is not well', () => {
     expect([kinds(), vigil.trouble]).toEqual([['diskQuick'], '']);
   });
 
-  test('a follower is far from its leader, told with the setting', () => {
+  test('reports high latency to a follower, with the timeout setting', () => {
     const { state, vigil, events } = world();
     Object.assign(state, { role: 'leader', leaderId: 'n1', roundTripMs: 334 });
     vigil.check();
@@ -74,7 +74,7 @@ describe('what is not well', () => {
     expect(vigil.trouble).toMatch(/high latency to node n2/);
   });
 
-  test('a member that speaks to this node and is dialed in vain is named with both addresses', () => {
+  test('reports both addresses of a member that connects but cannot be dialed', () => {
     const { state, vigil, events } = world();
     const pass = (ms: number): void => {
       state.now += ms;
@@ -90,7 +90,7 @@ describe('what is not well', () => {
     const words = 'node n2 is unreachable at n2:1, but connects from 10.0.0.7';
     expect(events).toEqual([{ kind: 'memberElsewhere', peer: 'n2', dialed: 'n2:1', from: '10.0.0.7' }]);
     expect(vigil.trouble).toBe(words);
-    // The file was read again: it is dialed elsewhere, and soon reached.
+    // The cluster file was reloaded, so the member is dialed at a new address and soon reached.
     state.addresses.set('n2', 'n2:2');
     pass(1);
     expect(vigil.trouble).toBe('');
@@ -99,7 +99,7 @@ describe('what is not well', () => {
     expect(events).toHaveLength(1);
   });
 
-  test('a member that greets again now and then has not gone', () => {
+  test('keeps reporting a member that repeats its handshake', () => {
     const { state, vigil, events } = world();
     const pass = (ms: number): void => {
       state.now += ms;
@@ -119,7 +119,7 @@ describe('what is not well', () => {
     expect(vigil.trouble).toBe('');
   });
 
-  test('a member that neither speaks nor is reached is only gone', () => {
+  test('does not report a wrong address for a member that is simply down', () => {
     const { state, vigil, events } = world();
     state.down.add('n2');
     vigil.check();
@@ -128,7 +128,7 @@ describe('what is not well', () => {
     expect([events, vigil.trouble]).toEqual([[], '']);
   });
 
-  test('nobody leads: who said what, once it lasts longer than an election, and when it changes', () => {
+  test('explains a missing leader after an election timeout, and again when the reasons change', () => {
     const { state, vigil, events, told } = world();
     state.leaderId = undefined;
     state.answers.set('n2', 'logBehind');
@@ -153,14 +153,14 @@ describe('what is not well', () => {
   });
 });
 
-test('a round trip is the time from a heartbeat to its own answer', () => {
+test('a round trip is the time from a heartbeat to its own response', () => {
   const roundTrip = new RoundTrip();
   roundTrip.sent(1, 100);
   roundTrip.sent(2, 200);
   roundTrip.answered(1, 600);
   expect(roundTrip.smoothedMs).toBe(500);
   roundTrip.sent(3, 700);
-  // The one that is timed was lost: no measure.
+  // The timed heartbeat was lost, so there is no measurement.
   roundTrip.answered(4, 9_000);
   expect(roundTrip.smoothedMs).toBe(500);
   roundTrip.sent(5, 9_100);

@@ -1,5 +1,5 @@
-// Watches of one replica: whatever is written, compacted, read and left unread, in whatever order, each watch
-// is given exactly what the log has for it.
+// The watch hub: under any order of writes, compactions and reads, each watch receives exactly its changes
+// from the log.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -81,7 +81,7 @@ function step(world: WatchWorld, dice: Dice, valueBytes: number): void {
   dice.oneOf(actions)();
 }
 
-describe('each watch is given what the log has for it', () => {
+describe('each watch receives exactly its changes from the log', () => {
   test.each([
     ['small values', 10, 1_000_000],
     ['values that fill what may wait', 150_000, 10_000_000],
@@ -114,10 +114,10 @@ describe('each watch is given what the log has for it', () => {
   });
 });
 
-test('a watch from now on begins at the read point, not at what its node had when it was opened', () => {
+test('a watch from now starts at the read barrier, not at the revision its node had when it was opened', () => {
   const world = new WatchWorld(1_000_000);
   const reader = world.open({ from: 'now' });
-  // Written elsewhere before the watch was asked for, and applied here only now.
+  // Committed before the watch was opened, but applied here only now.
   world.write(new Map([['a', '1']]));
   world.hub.applied();
   world.settle();
@@ -133,7 +133,7 @@ describe('ranges', () => {
     .record({ start: fc.constantFrom('', ...keys), end: fc.constantFrom(undefined, ...keys) })
     .filter(({ start, end }) => end === undefined || start < end);
 
-  test('are found by the keys that they hold, whatever was added and removed', () => {
+  test('are found by the keys they contain, after any additions and removals', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ span, who: fc.nat(3), adds: fc.boolean() })),
@@ -166,7 +166,7 @@ describe('ranges', () => {
     );
   });
 
-  test('are made as few as possible, with the same keys', () => {
+  test('are merged into as few as possible, covering the same keys', () => {
     fc.assert(
       fc.property(fc.array(span), (spans) => {
         const few = normalized(spans);

@@ -1,5 +1,5 @@
-// The hub of a replica over a real state machine, whose store answers when the test lets it, and readers that
-// know the whole log: each of them judges every frame that its watch is given.
+// A watch hub over a real state machine whose store the test drives, and readers that verify every frame
+// against the full log.
 
 import type { KeySpan } from '../../src/kv/commands.js';
 import { subMax } from '../../src/kv/records/schema.js';
@@ -15,12 +15,12 @@ import {
 import { Bench } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
-/** A change as the log has it. */
+/** A change as recorded in the log. */
 export interface Logged {
   readonly revision: number;
   readonly sub: number;
   readonly key: string;
-  /** `undefined`: deleted. */
+  /** `undefined` for a deletion. */
   readonly value: string | undefined;
   readonly previous: string | undefined;
 }
@@ -58,7 +58,7 @@ export class WatchWorld {
     });
   }
 
-  /** One revision: `undefined` deletes. What changes nothing is left out. */
+  /** Writes one revision. `undefined` deletes a key, and changes without effect are left out. */
   write(changes: ReadonlyMap<string, string | undefined>): void {
     const steps = [...changes].filter(([key, value]) => value !== undefined || this.current.has(key));
     if (steps.length === 0) return;
@@ -79,7 +79,7 @@ export class WatchWorld {
     this.bench.run({ kind: 'compact', revision });
   }
 
-  /** Writes what is applied to the store, and removes what is compacted there. */
+  /** Flushes the applied state to the store, and removes compacted history. */
   flush(): void {
     this.bench.write();
     const { removal } = this.bench.machine;
@@ -99,7 +99,7 @@ export class WatchWorld {
     return reader;
   }
 
-  /** Lets everything happen, and everybody read, until nothing more comes. */
+  /** Runs all pending work and reads until nothing more arrives. */
   settle(): void {
     for (let quiet = 0, rounds = 0; quiet < 3; quiet++) {
       if (++rounds > 5_000) throw new Error('it never comes to an end');
@@ -134,15 +134,15 @@ export const plainRequest: WatchRequest = {
 const text = (bytes: Uint8Array | undefined): string | undefined =>
   bytes === undefined ? undefined : Buffer.from(bytes).toString();
 
-/** One watch with its reader, who throws at the first frame that should not be. */
+/** One watch and its reader, which throws at the first unexpected frame. */
 export class Reader implements StreamOut {
   readonly request: WatchRequest;
-  /** Frames that it was given, by kind. */
+  /** The kinds of frames received. */
   readonly met = new Set<string>();
   ended: string | undefined;
   private readonly world: WatchWorld;
   private readonly source: StreamSource;
-  /** It was given everything through here; `undefined`: it has not begun. */
+  /** It has received everything through this position. `undefined` before it has started. */
   private place: { readonly revision: number; readonly sub: number } | undefined;
   private set: { readonly revision: number; readonly found: Map<string, string> } | undefined;
   private isClosed = false;
@@ -165,7 +165,7 @@ export class Reader implements StreamOut {
     this.isClosed = true;
   }
 
-  /** Takes at most so many payloads; how many there were. */
+  /** Reads at most `payloadsMax` payloads, and returns how many it read. */
   read(payloadsMax: number): number {
     let read = 0;
     for (; read < payloadsMax && !this.isClosed; read++) {
@@ -176,7 +176,7 @@ export class Reader implements StreamOut {
     return read;
   }
 
-  /** Throws unless it was given everything there is. */
+  /** Throws unless it has received everything. */
   expectAtEnd(): void {
     if (this.isClosed) return;
     const isAtEnd = this.set === undefined && this.place !== undefined && this.next() === undefined;
@@ -211,7 +211,7 @@ export class Reader implements StreamOut {
     }
   }
 
-  /** History does not reach back to what it was given last. */
+  /** Whether compaction has passed its position. */
   private isOvertaken(): boolean {
     const { revision, sub } = this.place ?? { revision: 0, sub: subMax };
     return (sub === subMax ? revision : revision - 1) < this.world.bench.machine.compactedRevision;
@@ -255,7 +255,7 @@ export class Reader implements StreamOut {
     this.place = { revision, sub: subMax };
   }
 
-  /** The next change that it is to be given. */
+  /** The next change that it should receive. */
   private next(): Logged | undefined {
     const { only } = this.request;
     const isWanted = ({ key, value }: Logged): boolean =>
