@@ -1,4 +1,4 @@
-// Whatever a disk or a network does to the file of a backup: each cut and each wrong bit is refused in words.
+// Every truncation and every bit flip of a backup file is rejected with a descriptive error.
 
 import { expect, test } from 'vitest';
 import { BackupDecoder, type BackupPart } from '../../src/backup/decoder.js';
@@ -9,7 +9,7 @@ import { backupOf, header } from './samples.js';
 const { state, parts } = save(leasedBench().store);
 const backup = backupOf(parts, { ...header, ...state });
 
-/** All parts, or the code of what is wrong; anything but a refusal is thrown. */
+/** Returns all parts, or the error code. Any other kind of error is rethrown. */
 function read(bytes: Uint8Array): BackupPart[] | string {
   const decoder = new BackupDecoder();
   try {
@@ -22,14 +22,14 @@ function read(bytes: Uint8Array): BackupPart[] | string {
   }
 }
 
-test('a backup that was cut anywhere is refused', () => {
+test('a backup truncated at any byte is rejected', () => {
   expect(read(backup)).toBeInstanceOf(Array);
   for (let length = 0; length < backup.length; length++) {
     expect([length, read(backup.subarray(0, length))]).toEqual([length, 'CORRUPT']);
   }
 });
 
-test('a backup with any one wrong bit is refused', () => {
+test('a backup with any single bit flipped is rejected', () => {
   for (let bit = 0; bit < 8 * backup.length; bit++) {
     const damaged = backup.slice();
     damaged[bit >> 3] = (damaged[bit >> 3] ?? 0) ^ (1 << (bit & 7));

@@ -1,5 +1,5 @@
-// The bytes of a backup: what was put in comes out, however the file is cut; and whatever is missing, too
-// much or changed by a single bit is refused.
+// The backup format: data round-trips however the file is chunked, and missing, extra or altered bytes are
+// rejected.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -58,7 +58,7 @@ function verdictOf(backup: Uint8Array): string {
 }
 
 describe('a backup', () => {
-  test('gives back what was put in, however its bytes are cut', () => {
+  test('round-trips however its bytes are chunked', () => {
     const property = fc.property(
       versionsOf,
       fc.nat(20),
@@ -80,14 +80,14 @@ describe('a backup', () => {
     fc.assert(property, { numRuns: 200 });
   });
 
-  test('is cut into chunks of bounded size, whatever is given at once', () => {
+  test('is split into frames of bounded size, whatever the input batch', () => {
     const versions = Array.from({ length: 30 }, (_, at) => put(at + 1, `k${at}`, 'x'.repeat(60_000)));
     const parts = partsOf(backupOf([{ kind: 'versions', versions }]));
     expect(parts.filter(({ kind }) => kind === 'versions').length).toBeGreaterThan(5);
     expect(versionsIn(parts)).toHaveLength(30);
   });
 
-  test('keeps its order where frames that are packed at once take different times', async () => {
+  test('keeps its frame order when concurrent compressions finish out of order', async () => {
     const versions = Array.from({ length: 20 }, (_, at) =>
       put(at + 1, 'k', 'x'.repeat([5_000, 300, 1][at % 3] ?? 0)),
     );
@@ -95,12 +95,12 @@ describe('a backup', () => {
     expect(versionsIn(partsOf(await packedOf(plain)))).toEqual(versionsIn(partsOf(plain)));
   });
 
-  test('is not packed where its checksums are right and its versions are not', async () => {
+  test('is not compressed if its checksums are valid but its versions are not', async () => {
     const plain = backupOf([2, 1].map((at) => ({ kind: 'versions', versions: [put(at, 'k', 'v')] })));
     await expect(packedOf(plain)).rejects.toThrow('1.0 comes after 2.0');
   });
 
-  test('is smaller when it is packed, and says the same', async () => {
+  test('is smaller when compressed, and decodes to the same data', async () => {
     const plain = backupOf(small);
     const backup = await packedOf(plain, 100);
     expect(backup.length).toBeLessThan(plain.length / 1.3);
@@ -114,7 +114,7 @@ describe.each(['plain', 'packed'])('a small backup, %s', (form) => {
     return form === 'plain' ? plain : packedOf(plain);
   };
 
-  test('is refused at every truncation, and with anything behind its end', async () => {
+  test('is rejected if truncated anywhere or followed by extra data', async () => {
     const backup = await given();
     expect(verdictOf(backup)).toBe('whole');
     for (let length = 0; length < backup.length; length++) {
@@ -124,19 +124,19 @@ describe.each(['plain', 'packed'])('a small backup, %s', (form) => {
     expect(verdictOf(Buffer.concat([backup, backup]))).toBe('CORRUPT');
   });
 
-  test('is refused with every single bit that is another', async () => {
+  test('is rejected with any single bit flipped', async () => {
     const backup = await given();
     for (let bit = 0; bit < backup.length * 8; bit++) {
       const rotten = Buffer.from(backup);
       rotten[bit >> 3] = (rotten[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      // A higher version is told apart: that file may be whole.
+      // A higher format version gets its own error, because that file may be intact.
       const isVersion = bit >> 3 >= 8 && bit >> 3 < 12 && rotten.readUInt32BE(8) > 1;
       expect([bit, verdictOf(rotten)]).toEqual([bit, isVersion ? 'FORMAT' : 'CORRUPT']);
     }
   });
 });
 
-test('chunks of another backup, or in another order, are refused', () => {
+test('frames from another backup or in another order are rejected', () => {
   const parts = (key: string): SavedPart[] =>
     [1, 2, 3].map((revision) => ({ kind: 'versions', versions: [put(revision, key, 'v')] }));
   const [one, other] = [backupOf(parts('a')), backupOf(parts('b'))];
@@ -152,7 +152,7 @@ test('chunks of another backup, or in another order, are refused', () => {
   expect(verdictOf(put3([chunk(one, 0), chunk(one, 2)]))).toBe('CORRUPT');
 });
 
-test('what no store can hold is refused, though its bytes are as they were written', () => {
+test('versions that no store can hold are rejected despite valid checksums', () => {
   const wrong: readonly SavedPart[][] = [
     [{ kind: 'versions', versions: [put(2, 'a', ''), put(1, 'b', '')] }],
     [{ kind: 'versions', versions: [put(header.revision + 1, 'a', '')] }],

@@ -1,4 +1,4 @@
-// Backups for tests: of arbitrary versions, and of what a decoder finds in them.
+// Generates and decodes backups for tests.
 
 import fc from 'fast-check';
 import { BackupDecoder, type BackupPart } from '../../src/backup/decoder.js';
@@ -48,7 +48,7 @@ const content = fc.oneof(
   })),
 );
 
-/** Ascending, several of some revisions. */
+/** Ascending versions, some of which share a revision. */
 export const versionsOf: fc.Arbitrary<SavedVersion[]> = fc
   .array(fc.tuple(fc.nat(2), content), { maxLength: 30 })
   .map((steps) => {
@@ -65,7 +65,7 @@ export function backupOf(parts: readonly SavedPart[], given = header): Buffer {
   return Buffer.concat([encoder.begin(given), ...parts.flatMap((part) => encoder.part(part)), encoder.end()]);
 }
 
-/** All parts of a whole backup; throws what is wrong with it. */
+/** Decodes all parts of a backup, or throws. */
 export function partsOf(backup: Uint8Array, sliceBytes = Infinity): BackupPart[] {
   const decoder = new BackupDecoder();
   const parts: BackupPart[] = [];

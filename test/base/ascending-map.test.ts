@@ -1,10 +1,10 @@
-// The map of what is under way, beside the language's own.
+// Compares `AscendingMap` with the built-in `Map`.
 
 import { expect, test } from 'vitest';
 import { AscendingMap } from '../../src/base/ascending-map.js';
 import { Prng } from '../../src/base/prng.js';
 
-test.each([0.2, 0.4, 0.6])('it is a Map, where %f of all steps add to it', (adding) => {
+test.each([0.2, 0.4, 0.6])('behaves like a Map when %f of the steps are insertions', (adding) => {
   const random = new Prng(100 * adding);
   const map = new AscendingMap<{ number: number }>();
   const model = new Map<number, { number: number }>();
@@ -28,7 +28,7 @@ test.each([0.2, 0.4, 0.6])('it is a Map, where %f of all steps add to it', (addi
   }
 });
 
-test('one that stays for ever does not keep the places of all that come and go behind it', () => {
+test('a long-lived entry does not retain the slots of later deleted ones', () => {
   const map = new AscendingMap<object>();
   map.set(0, {});
   for (let number = 1; number < 10_000; number++) {
@@ -38,7 +38,7 @@ test('one that stays for ever does not keep the places of all that come and go b
   expect(JSON.stringify(map).length).toBeLessThan(1_000);
 });
 
-test('numbers ascend, and begin anew once it was empty', () => {
+test('keys must ascend, and may restart once the map is empty', () => {
   const map = new AscendingMap<object>();
   map.set(5, {});
   expect(() => map.set(5, {})).toThrow('numbers must ascend');

@@ -1,4 +1,4 @@
-// Certificates made here, against OpenSSL and against the rules by which members and users are told apart.
+// Checks issued certificates against OpenSSL and against the identity rules for nodes and users.
 
 import { spawnSync } from 'node:child_process';
 import { createPublicKey, generateKeyPairSync, sign, X509Certificate, type KeyObject } from 'node:crypto';
@@ -35,12 +35,12 @@ function leafOf(
 const rules: IdentityRules = { cluster: 'shop', names: new Map(), denied: new Set() };
 const keyText = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
 
-describe('a certificate made here', () => {
+describe('an issued certificate', () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-certificates-'));
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
   const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
-  test.skipIf(!hasOpenssl)('holds before the strict rules of OpenSSL, for what it is meant for', () => {
+  test.skipIf(!hasOpenssl)('passes strict OpenSSL verification for its purpose', () => {
     writeFileSync(join(folder, 'ca'), authority.pem);
     const late = { fromMs: nowMs, toMs: Date.UTC(2060, 1, 1) };
     const verify = (name: string, purpose: string): string => {
@@ -58,7 +58,7 @@ describe('a certificate made here', () => {
     expect(verify('user', 'sslserver')).toMatch('unsuitable certificate purpose');
   });
 
-  test('has the names that it was asked for', () => {
+  test('has the requested names', () => {
     const { certificate } = leafOf(node, { hosts: ['db1.shop', '10.0.0.1', '2001:db8::7:1', '::1'] });
     expect(subjectNamesOf(certificate)).toEqual({
       uris: ['kvorum://shop/node/n1'],
@@ -74,7 +74,7 @@ describe('a certificate made here', () => {
   });
 });
 
-/** As many authorities write them: with alternative names alone. */
+/** A certificate with only alternative names, as many CAs issue. */
 function withoutSubject({ certificate }: { readonly certificate: X509Certificate }): X509Certificate {
   const [content, algorithm] = elementsOf(elementsOf(certificate.raw)[0]?.content ?? certificate.raw);
   const fields = elementsOf(content?.content ?? certificate.raw).map(({ bytes }) => bytes);
@@ -84,7 +84,7 @@ function withoutSubject({ certificate }: { readonly certificate: X509Certificate
   return new X509Certificate(sequence(signed, algorithm?.bytes ?? signature, signature));
 }
 
-test('a certificate without a subject is as good as any, and is told of in words', () => {
+test('a certificate without a subject is accepted, and can be described in errors', () => {
   const key = makeKey();
   const certificate = withoutSubject(leafOf(node, { key }));
   const ca = { source: 'ca', text: authority.pem };
@@ -95,7 +95,7 @@ test('a certificate without a subject is as good as any, and is told of in words
   expect(() => judge(certificate, { ...rules, denied })).toThrow('kvorum://shop/node/n1 is denied');
 });
 
-describe('whom a certificate speaks for', () => {
+describe('the identity of a certificate', () => {
   const long = 'a'.repeat(64);
 
   test.each([
@@ -108,7 +108,7 @@ describe('whom a certificate speaks for', () => {
     ['n33', 'n3.5f9f4ccc', false],
     ['n3', 'n3.5f9f4cc', false],
     ['n3.5f9f4ccc', 'n3', false],
-  ])('that of node %s: member %s: %s', (nodeName, memberId, isIts) => {
+  ])('a certificate for node %s is valid for member %s: %s', (nodeName, memberId, isIts) => {
     expect(isNameOf(nodeName, memberId)).toBe(isIts);
   });
 
@@ -117,10 +117,10 @@ describe('whom a certificate speaks for', () => {
     expect(judge(leafOf(user).certificate, rules)).toEqual(user);
   });
 
-  test('or from a name that the cluster file maps', () => {
+  test('can come from a DNS name mapped in the cluster file', () => {
     const foreign = (hosts: string[]): X509Certificate => {
       const { certificate, pem } = leafOf({ ...node, cluster: 'x' }, { hosts });
-      // The same length, and no URI of ours any more.
+      // Keep the length, but make it no longer a kvorum URI.
       const bytes = Buffer.from(certificate.raw);
       bytes.write('mailto', bytes.indexOf('kvorum://x'), 'latin1');
       expect(pem).toContain('CERTIFICATE');
@@ -194,7 +194,7 @@ describe('whom a certificate speaks for', () => {
     expect(() => judge(certificate, given)).toThrow(reason);
   });
 
-  test('takes no URI that is written in another way', () => {
+  test('is not read from a non-canonical URI', () => {
     const others = [
       'KVORUM://shop/node/n1',
       'kvorum://shop/node/n1/',
@@ -213,13 +213,13 @@ describe('whom a certificate speaks for', () => {
   });
 });
 
-describe('what a node or a client proves itself with', () => {
+describe('a set of credentials', () => {
   const ca = { source: 'ca.crt', text: authority.pem };
   const own = leafOf(node);
   const certificate = { source: 'node.crt', text: own.pem };
   const key = { source: 'node.key', text: keyText(own.key) };
 
-  test('is taken when all of it fits, and shows no key', () => {
+  test('is accepted when consistent, and does not print its key', () => {
     const credentials = new Credentials({ ca, certificate, key }, nowMs);
     expect(credentials.forTls().key).toBe(key.text);
     expect(JSON.stringify(credentials)).not.toContain('PRIVATE');
@@ -254,20 +254,20 @@ describe('what a node or a client proves itself with', () => {
     expect(() => new Credentials(texts, nowMs)).toThrow(reason);
   });
 
-  test('may trust an authority that has ended, beside another one', () => {
+  test('may include an expired CA alongside a valid one', () => {
     const ended = makeAuthority('shop', makeKey(), expired);
     const both = { ...ca, text: ended + ca.text };
     expect(new Credentials({ ca: both, certificate, key }, nowMs).authorities).toHaveLength(2);
     expect(() => new Credentials({ ca: { ...ca, text: ended } }, nowMs)).toThrow('has expired');
   });
 
-  test('is taken with the passphrase of its key', () => {
+  test('is accepted with the passphrase of its key', () => {
     const credentials = new Credentials({ ca, certificate, key: locked, passphrase: 'x' }, nowMs);
     expect(credentials.forTls().key).toBe(key.text);
   });
 });
 
-test('bytes that are no certificate are read no further than they go', () => {
+test('the DER parser does not read past the end of malformed input', () => {
   const bytes = Buffer.from(leafOf(node).certificate.raw);
   for (let length = 0; length < bytes.length; length++) {
     const cut = bytes.subarray(0, length);
@@ -277,7 +277,7 @@ test('bytes that are no certificate are read no further than they go', () => {
   expect(Buffer.from(objectId('1.2.840.113549.1.1.11')).toString('hex')).toBe('06092a864886f70d01010b');
 });
 
-test('certificates with changed bytes are those of no authority, and are refused in words', () => {
+test('altered certificates match no CA, or are rejected with an error', () => {
   const random = new Prng(16);
   const { certificate } = leafOf(node, { hosts: ['db1.shop', '10.0.0.1'] });
   const verdicts = { unreadable: 0, refused: 0, named: 0 };
@@ -295,7 +295,7 @@ test('certificates with changed bytes are those of no authority, and are refused
     }
     try {
       const { kind, name } = judge(changed, rules);
-      // Its signature is no more that of the authority: the names may be others, as long as they are some.
+      // The CA's signature no longer matches, so the names may differ, but they must be well-formed.
       expect(isName(name)).toBe(true);
       expect(['node', 'user']).toContain(kind);
       expect(buildChain(changed, [], [authority.certificate]).isTrusted).toBe(

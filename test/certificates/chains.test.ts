@@ -1,4 +1,4 @@
-// Validation of the own chain at load time. Each verdict on a constraint is compared with a real handshake.
+// Validation of the local chain at load time. Each result for a constraint is compared with a real handshake.
 
 import { once } from 'node:events';
 import { Duplex, PassThrough } from 'node:stream';
@@ -40,7 +40,7 @@ function permutations<T>(items: readonly T[]): T[][] {
   );
 }
 
-describe('the own chain', () => {
+describe('the local chain', () => {
   test('is presented in order, whatever the order of its file', () => {
     for (const order of permutations([node, lower, upper, root])) {
       const { cert } = credentialsOf(root.pem, pemOf(...order), node.keyPem).forTls();

@@ -1,4 +1,4 @@
-// Certificates for tests, made anew in each run: authorities, and what they issue for nodes and users.
+// CAs and node and user certificates for tests, generated in each run.
 
 import { createPublicKey, sign, X509Certificate } from 'node:crypto';
 import type { Identity } from '../../src/base/env.js';
@@ -14,7 +14,7 @@ import { extensionIds, fieldTags, nameTags, subjectBytesOf } from '../../src/cer
 
 const dayMs = 86_400_000;
 const nowMs = Date.now();
-/** Of everything that is good now. */
+/** The validity period of currently valid certificates. */
 export const validity: Validity = { fromMs: nowMs - dayMs, toMs: nowMs + 30 * dayMs };
 export const expired: Validity = { fromMs: nowMs - 3 * dayMs, toMs: nowMs - dayMs };
 export const early: Validity = { fromMs: nowMs + dayMs, toMs: nowMs + 3 * dayMs };
@@ -31,7 +31,7 @@ export function authorityOf(cluster = 'shop'): TestAuthority {
 
 /** All as PEM, under the names that node:tls and the client have for them. */
 export interface TestLeaf {
-  /** Of the authority that issued it. */
+  /** The certificate of the issuing CA. */
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
@@ -50,8 +50,8 @@ export function issued(
 }
 
 /**
- * As other tools make them: with any common name, and for any purpose. `by`: who signs, else itself. `uri`:
- * whom it is for; without one it is an authority, which may have others below it.
+ * A certificate as other tools issue it, with any common name and no purpose restriction. `by` is the signer;
+ * the default is self-signed. `uri` is the identity; without one it is a CA that may have intermediates.
  */
 export function foreign(commonName: string, by?: TestAuthority, uri?: string): TestAuthority {
   const { key, certificate: model } = authorityOf();

@@ -27,7 +27,7 @@ test('the target of a transfer campaigns only once it has applied its log', () =
   expect(cluster.leader?.nodeId).toBe('b');
 });
 
-test('a target that applies its log after the transfer was given up does not campaign', () => {
+test('a target that applies its log after the transfer was aborted does not campaign', () => {
   const { cluster, resume } = withStalledFollower();
   cluster.step('a', { kind: 'transferLeadership', to: 'b' });
   cluster.pass(3_000);

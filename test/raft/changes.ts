@@ -1,4 +1,4 @@
-// What tests of changes of the members begin with.
+// Shared setup for the membership change tests.
 
 import { expect } from 'vitest';
 import type { Configuration, NodeId } from '../../src/raft/types.js';

@@ -1,5 +1,5 @@
-// What a member and a leader say when a disk has forgotten what it promised, and that they never say it of
-// messages that are only late.
+// Divergence is detected after a disk loses synced data, and is never reported for messages that are merely
+// delayed.
 
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../src/raft/messages.js';
@@ -8,11 +8,11 @@ import { VirtualCluster, type PresetLogs } from './virtual-cluster.js';
 
 const three = ['n1', 'n2', 'n3'];
 
-/** n1 has committed entries 3 and 4 of term 2 with n3, whose disk was set back; n2 never had them. */
+/** n1 has committed entries 3 and 4 of term 2 with n3, whose disk was then rolled back. n2 never had them. */
 function setBack(preset: PresetLogs): VirtualCluster {
   const cluster = new VirtualCluster({ voters: three }, preset);
   cluster.mayContradict = true;
-  // What was committed before the disk was set back is nothing to hold the others to.
+  // The others cannot be held to what was committed before the rollback.
   cluster.checker.isBlind = true;
   return cluster;
 }
@@ -28,7 +28,7 @@ function contradictionsIn(cluster: VirtualCluster): unknown[] {
 describe('a member with entries that a later majority never had', () => {
   const behind = { terms: [1, 1], currentTerm: 2, commitIndex: 2 };
 
-  it('finds the entry of another term at its own commit index, and acknowledges nothing', () => {
+  it('detects a different term at its commit index, and acknowledges nothing', () => {
     const cluster = setBack({ n1: { terms: [1, 1, 2, 2], currentTerm: 2, commitIndex: 4 } });
     const output = cluster.step('n1', append([2, 1], [3, 3, 3]));
     expect(output.contradiction).toEqual({
@@ -44,14 +44,14 @@ describe('a member with entries that a later majority never had', () => {
     expect(cluster.raft('n1').lastIndex).toBe(4);
   });
 
-  it('finds it below its commit index, where the message ends, or where it begins', () => {
+  it('detects it below its commit index, at the end or the start of the message', () => {
     for (const message of [append([2, 1], [3]), append([3, 3], []), append([4, 3], [3, 3])]) {
       const cluster = setBack({ n1: { terms: [1, 1, 2, 2], currentTerm: 2, commitIndex: 4 } });
       expect(cluster.step('n1', message).contradiction).toMatchObject({ memberTerm: 2, leaderTerm: 3 });
     }
   });
 
-  it('meets the leader: the first that is heard ends it', () => {
+  it('stops on the first message from the leader', () => {
     const cluster = setBack({
       n1: { terms: [1, 1, 2, 2], currentTerm: 2, commitIndex: 4 },
       n2: behind,
@@ -66,7 +66,7 @@ describe('a member with entries that a later majority never had', () => {
     expect(found).toMatchObject([['n1', { memberId: 'n1', leaderId: 'n2', index: 3, leaderTerm: 3 }]]);
   });
 
-  it('is told by the leader where its own log begins after all that the leader has', () => {
+  it("is notified by the leader if its log starts after the end of the leader's", () => {
     const cluster = setBack({
       n1: { terms: [1, 1, 2, 2], currentTerm: 2, commitIndex: 4, baseIndex: 4 },
       n2: behind,
@@ -83,7 +83,7 @@ describe('a member with entries that a later majority never had', () => {
     expect(peer, 'nothing of it counts').toMatchObject({ peer: 'n1', matchIndex: 0 });
   });
 
-  it('does not answer a read at an index where the leader has another entry', () => {
+  it('does not serve a read at an index where the leader has a different entry', () => {
     const cluster = setBack({ n1: { terms: [1, 1, 2, 2], currentTerm: 3, commitIndex: 4 } });
     const envelope = { from: 'n2', to: 'n1', term: 3 } as const;
     const heartbeat = { ...envelope, kind: 'heartbeat', leaderCommit: 0, round: 1 } as const;
@@ -96,13 +96,13 @@ describe('a member with entries that a later majority never had', () => {
   });
 });
 
-describe('no contradiction', () => {
-  /** Throws when a step says otherwise. */
+describe('no divergence is reported', () => {
+  /** Throws if any step reports a divergence. */
   function healthy(preset: PresetLogs): VirtualCluster {
     return new VirtualCluster({ voters: three }, preset);
   }
 
-  it('is a late message of the same leader, however old', () => {
+  it('for a delayed message from the same leader, however old', () => {
     const cluster = healthy({ n1: { terms: [1, 1, 3, 3, 3], currentTerm: 3, commitIndex: 5 } });
     for (const message of [append([0, 0], [1]), append([2, 1], []), append([2, 1], [3])]) {
       cluster.step('n1', message);
@@ -111,7 +111,7 @@ describe('no contradiction', () => {
     expect(output.entries.map(({ index }) => index)).toEqual([6]);
   });
 
-  it('is what begins below the base of the log: its terms are not known any more', () => {
+  it('for entries below the base of the log, whose terms are unknown', () => {
     const cluster = healthy({
       n1: { terms: [1, 1, 3, 3, 3], currentTerm: 3, commitIndex: 5, baseIndex: 4 },
     });
@@ -121,7 +121,7 @@ describe('no contradiction', () => {
     expect(cluster.raft('n1').commitIndex).toBe(5);
   });
 
-  it('is a notice that came with the wrong index, of somebody else, or of a term that is over', () => {
+  it('for a notice with the wrong index, sender or term', () => {
     const cluster = healthy({ n1: { terms: [1, 1, 2, 3], currentTerm: 3, commitIndex: 3 } });
     cluster.step('n1', append([4, 3], []));
     const notice = {
@@ -142,7 +142,7 @@ describe('no contradiction', () => {
     }
   });
 
-  it('is a member that has heard of fewer commits than the leader, or just as many', () => {
+  it("for a member whose commit index is at or below the leader's", () => {
     const cluster = healthy({});
     cluster.elect('n1');
     cluster.propose('n1', 'a', 'b');

@@ -1,5 +1,5 @@
-// What a leader sends, for tests of one follower: n2 leads term 5 and speaks to n1. And what a member sent
-// last.
+// Helpers for single-follower tests: messages to n1 from n2, the leader of term 5, and a member's latest
+// output.
 
 import type { AppendEntries, Message } from '../../src/raft/messages.js';
 import type { LogEntry, Term } from '../../src/raft/types.js';
@@ -33,7 +33,7 @@ export function append(prev: [number, number], terms: Term[], part: Partial<Appe
   return { kind: 'message', message } as const;
 }
 
-/** What left in the last step of a member, at once or with a unit. */
+/** The messages of a member's last step, whether sent immediately or after a WAL write. */
 export function lastSent(cluster: VirtualCluster, nodeId: string): Message[] {
   const output = cluster.member(nodeId).lastOutput;
   return [...(output?.messages ?? []), ...(output?.messagesAfterPersist ?? [])];

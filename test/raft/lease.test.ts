@@ -1,5 +1,5 @@
-// Leader leases: when a leader may answer a read without asking, and what keeps everybody else from leading
-// meanwhile. That no two members may ever do so at once, the cluster checks after every step.
+// Leader leases: when a leader may serve reads without a round, and what prevents another election meanwhile.
+// After every step the cluster checks that no two members hold a lease.
 
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../src/raft/messages.js';
@@ -7,7 +7,7 @@ import { PromiseTimes } from '../../src/raft/promise-times.js';
 import { VirtualCluster } from './virtual-cluster.js';
 
 const voters = ['n1', 'n2', 'n3'];
-/** As the cluster's own; a lease is an eighth shorter. */
+/** The virtual cluster's setting. A lease is an eighth shorter. */
 const electionTimeoutMsMin = 320;
 const leaseMs = 280;
 
@@ -28,7 +28,7 @@ function beginRound(cluster: VirtualCluster): void {
 
 let lastRequestId = 0;
 
-/** Whether n1 answers a read at once, by its lease. */
+/** Whether n1 confirms a read immediately by its lease. */
 function readsAtOnce(cluster: VirtualCluster, nodeId = 'n1'): boolean {
   const requestId = ++lastRequestId;
   const { reads } = cluster.step(nodeId, { kind: 'readIndex', requestId, mayUseLease: true });
@@ -49,7 +49,7 @@ function isGranted(cluster: VirtualCluster, nodeId: string, message: Message): b
 }
 
 describe('a leader', () => {
-  test('answers at once for an eighth less than the shortest election timeout, then asks', () => {
+  test('serves lease reads for 7/8 of the minimum election timeout, then needs a round', () => {
     const cluster = led();
     cluster.passes = () => false;
     cluster.now += leaseMs - 1;
@@ -58,12 +58,12 @@ describe('a leader', () => {
     expect(readsAtOnce(cluster)).toBe(false);
   });
 
-  test('has no lease unless the cluster is configured so, nor for reads that did not ask for it', () => {
+  test('uses no lease unless both the cluster and the read enable it', () => {
     expect(readsAtOnce(led({ leaderLease: false }))).toBe(false);
     expect(led().step('n1', { kind: 'readIndex', requestId: 1 }).reads).toEqual([]);
   });
 
-  test('counts from when a round was sent, however late it is acknowledged', () => {
+  test('counts its lease from when a round was sent, however late it is acknowledged', () => {
     const cluster = led();
     cluster.now += 50;
     cluster.step('n1', { kind: 'timeout' });
@@ -75,7 +75,7 @@ describe('a leader', () => {
     expect(cluster.raft('n1').holdsLease(sentMs + leaseMs)).toBe(false);
   });
 
-  test('has none from followers that promise nothing, as those without the setting', () => {
+  test('gets no lease from followers that have leases disabled', () => {
     const cluster = led();
     cluster.passes = () => false;
     cluster.now += leaseMs;
@@ -101,7 +101,7 @@ describe('a leader', () => {
     expect(rounds.length).toBe(2);
   });
 
-  test('has none in its term once it began to hand over, also when nobody took over (etcd#12704)', () => {
+  test('has no lease for the rest of its term after starting a transfer, even a failed one (etcd#12704)', () => {
     const cluster = led();
     cluster.passes = ({ kind }) => kind !== 'timeoutNow';
     expect(readsAtOnce(cluster)).toBe(true);
@@ -113,7 +113,7 @@ describe('a leader', () => {
     expect(readsAtOnce(cluster)).toBe(false);
   });
 
-  test('lets no read share a round that was acknowledged before it handed over (tikv#4688)', () => {
+  test('lets no read use a round that was acknowledged before a transfer (tikv#4688)', () => {
     const cluster = led();
     const late: Message[] = [];
     cluster.passes = (message) => {
@@ -133,7 +133,7 @@ describe('a leader', () => {
     expect(answered.map(({ requestId }) => requestId)).toEqual([early]);
   });
 
-  test('has none before it has committed in its term', () => {
+  test('has no lease before it has committed in its term', () => {
     const cluster = new VirtualCluster({ voters, leaderLease: true });
     cluster.passes = ({ kind }) => kind !== 'appendEntries';
     cluster.elect('n1');
@@ -143,10 +143,10 @@ describe('a leader', () => {
   });
 });
 
-describe('a member that has heard a leader', () => {
-  test('votes for nobody for the shortest election timeout, in whatever term it is by then', () => {
+describe('a member that has heard from a leader', () => {
+  test('grants no vote for the minimum election timeout, even if its term advances', () => {
     const cluster = led();
-    // A late answer to something that n2 once asked: it brings a term, and no leader.
+    // A late response to an old request of n2, which carries a term but no leader.
     const late = { from: 'n3', to: 'n2', term: 7, voteGranted: false, refusal: 'voted' } as const;
     cluster.step('n2', { kind: 'message', message: { kind: 'requestVoteResult', ...late } });
     expect(cluster.raft('n2').currentTerm).toBe(7);
@@ -161,7 +161,7 @@ describe('a member that has heard a leader', () => {
     expect(isGranted(cluster, 'n2', requestVote('n2', 7))).toBe(true);
   });
 
-  test('votes at once for whom the leader asked to take over', () => {
+  test('votes immediately for the target of a leadership transfer', () => {
     const cluster = led();
     cluster.step('n1', { kind: 'transferLeadership', to: 'n3' });
     expect(isGranted(cluster, 'n2', requestVote('n2', 2, true))).toBe(true);
@@ -174,7 +174,7 @@ describe('a member that has heard a leader', () => {
     expect(cluster.raft('n2').deadlineMs).toBe(before);
   });
 
-  test('does not vote for the shortest election timeout after its start', () => {
+  test('does not vote for the minimum election timeout after it starts', () => {
     const cluster = led();
     cluster.crash('n2');
     cluster.restart('n2');
@@ -185,7 +185,7 @@ describe('a member that has heard a leader', () => {
   });
 });
 
-test('a promise that answers the first of two equal heartbeats does not count from the second', () => {
+test('a promise in response to a resent heartbeat counts from the first copy', () => {
   const times = new PromiseTimes();
   times.sent(1, 100);
   times.promised(1);

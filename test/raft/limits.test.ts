@@ -1,6 +1,6 @@
-// Every table and queue of the core has a bound, and the core goes on beyond it: the window to a follower,
-// uncommitted proposals, what is handed to the state machine, entries in memory, waiting reads. And what does
-// not fit in memory is read from disk, where the answer may come late, stale or not at all.
+// Every table and queue of the core is bounded, and the core keeps working at the bound: in-flight windows,
+// uncommitted proposals, the apply queue, cached entries and pending reads. Uncached entries are read from
+// disk, and the result may be late, stale or empty.
 
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -48,7 +48,7 @@ describe('limits', () => {
     expect(cluster.raft('n2').lastIndex).toBe(14);
   });
 
-  it('uncommitted proposals; one larger than the limit is taken when nothing else waits', () => {
+  it('uncommitted proposals; an oversized one is accepted when nothing else is pending', () => {
     const cluster = led({ uncommittedBytesMax: 100 });
     cluster.passes = () => false;
     expect(cluster.propose('n1', 'x'.repeat(500)).proposal?.accepted).toBe(true);
@@ -92,7 +92,7 @@ describe('limits', () => {
     expect(fromDisk).toBeGreaterThan(10);
   });
 
-  it('entries that nobody needs any more, far below that', () => {
+  it('entries that are applied and fully replicated have a much lower cache limit', () => {
     const mebibyte = 1_048_576;
     const cluster = led({});
     cluster.crash('n3');
@@ -107,7 +107,7 @@ describe('limits', () => {
     expect(cluster.raft('n1').cacheBytes).toBe(2 * mebibyte);
   });
 
-  it('reads that wait, on the leader and on a follower', () => {
+  it('pending reads, on the leader and on a follower', () => {
     const cluster = led({ readsMax: 2 });
     cluster.passes = () => false;
     for (const nodeId of ['n1', 'n2']) {
@@ -133,7 +133,7 @@ describe('entries read from disk', () => {
     return cluster;
   }
 
-  it('are asked for once, and again with the next heartbeat when nothing came', () => {
+  it('are requested once, and again at the next heartbeat after an empty result', () => {
     const cluster = lagging();
     const { toRead } = cluster.member('n1');
     expect(toRead.length).toBe(1);
@@ -145,7 +145,7 @@ describe('entries read from disk', () => {
     expect(cluster.raft('n3').commitIndex).toBe(21);
   });
 
-  it('are not sent when they are of another place or term', () => {
+  it('are not sent if they have the wrong index or term', () => {
     const cluster = lagging();
     const reader = { for: 'peer', peer: 'n3' } as const;
     const { entries } = cluster.member('n1').disk;
@@ -161,7 +161,7 @@ describe('entries read from disk', () => {
     expect(cluster.raft('n3').commitIndex).toBe(21);
   });
 
-  it('come late, for a leadership that is over, and do no harm', () => {
+  it('are ignored if they arrive after the leadership has ended', () => {
     const cluster = lagging();
     cluster.step('n1', { kind: 'message', message: { kind: 'timeoutNow', from: 'n2', to: 'n1', term: 2 } });
     expect(cluster.raft('n1').role).toBe('follower');
@@ -187,7 +187,7 @@ describe('entries read from disk', () => {
     expect(cluster.member('n1').applied.length).toBe(22);
   });
 
-  it('are asked for again by a follower whose read failed, also under a leader that stays', () => {
+  it('are requested again by a follower whose read failed, even under a stable leader', () => {
     const voters = ['n1', 'n2', 'n3'];
     const cluster = new VirtualCluster({ voters, config: { applyBytesMax: 30 }, recentMax: 0 });
     cluster.elect('n1');
@@ -224,7 +224,7 @@ describe('entries read from disk', () => {
 });
 
 describe('config', () => {
-  it('has defaults within its bounds, and names the field that is not', () => {
+  it('has defaults within its bounds, and names a field that is out of bounds', () => {
     expect(() => validateRaftConfig(defaultRaftConfig)).not.toThrow();
     const wrong: [Partial<RaftConfig>, RegExp][] = [
       [{ readsMax: 0 }, /raft\.readsMax/],
@@ -241,7 +241,7 @@ describe('config', () => {
 });
 
 describe('terms', () => {
-  it('bring members together again, however far apart they are', () => {
+  it('reconverge however far apart they are', () => {
     const cluster = led({});
     cluster.passes = () => false;
     const message = { kind: 'requestVoteResult', to: 'n2', voteGranted: false, refusal: undefined } as const;
@@ -255,7 +255,7 @@ describe('terms', () => {
     expect(three.filter((nodeId) => cluster.raft(nodeId).role === 'leader')).toHaveLength(1);
   });
 
-  it('that leave no room for elections to come are not followed', () => {
+  it('above the limit are rejected', () => {
     const cluster = led({});
     const message = {
       kind: 'requestVoteResult',
@@ -271,7 +271,7 @@ describe('terms', () => {
     expect(cluster.raft('n2').currentTerm).toBe(termMax);
   });
 
-  it('of nodes that are no members change nothing while there is a leader', () => {
+  it('from non-members are ignored while there is a leader', () => {
     const cluster = led({});
     const last = { lastLogIndex: 99, lastLogTerm: 9, leadershipTransfer: true };
     const from = { from: 'stranger', to: 'n2', term: 9 };

@@ -1,4 +1,4 @@
-// The log against a dumb twin: an array of entries that forgets nothing and looks everything up by walking.
+// Compares the log with a naive model: an array that keeps every entry and uses linear scans.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -112,7 +112,7 @@ function compare(log: Log, twin: TwinLog): void {
 }
 
 describe('log', () => {
-  it('agrees with a log that forgets nothing', () => {
+  it('matches a model that keeps every entry', () => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 60 }), (operations) => {
         const log = new Log(recoveredFrom([], 0));
@@ -125,7 +125,7 @@ describe('log', () => {
     );
   });
 
-  it('goes on after everything was truncated, in the same term and in a later one', () => {
+  it('accepts appends after a full truncation, in the same term and in a later one', () => {
     for (const term of [2, 3]) {
       const log = new Log(recoveredFrom([1, 2, 2], 1));
       log.truncatePrefix(3);
@@ -138,7 +138,7 @@ describe('log', () => {
     }
   });
 
-  it('forgets only what is durable, and nothing twice', () => {
+  it('truncates only durable entries, and ignores a repeated truncation', () => {
     const log = new Log(recoveredFrom([1, 1, 2], 3));
     log.append([entryOf(4, 2, 5)]);
     expect(() => log.truncatePrefix(4), 'not durable').toThrow(AssertionError);
@@ -150,7 +150,7 @@ describe('log', () => {
     expect(() => log.truncateSuffix(3), 'below the base').toThrow(AssertionError);
   });
 
-  it('says that two logs part below its base when it knows no more', () => {
+  it('reports a mismatch below its base when it has no older terms', () => {
     const recovered = { baseIndex: 5, baseTerm: 3, lastIndex: 7, recentEntries: [] };
     const log = new Log({ ...recovered, termRuns: [{ firstIndex: 6, term: 4 }] });
     expect(log.lastIndexAtOrBelow(9, 4)).toBe(7);
@@ -173,7 +173,7 @@ describe('log', () => {
     );
   });
 
-  it('cuts slices by entries and bytes, and always gives one', () => {
+  it('limits slices by entries and bytes, and always returns at least one entry', () => {
     const sizes = fc.array(fc.nat(10), { minLength: 1, maxLength: 20 });
     fc.assert(
       fc.property(
@@ -213,7 +213,7 @@ describe('log', () => {
     expect(log.termAt(250)).toBe(3);
   });
 
-  it('starts from what recovery found, payloads of a suffix only', () => {
+  it('starts from a recovered log that has only the latest payloads', () => {
     const log = new Log(recoveredFrom([1, 1, 2, 4, 4], 2));
     expect(log.cacheFirstIndex).toBe(4);
     expect(log.durableIndex).toBe(5);

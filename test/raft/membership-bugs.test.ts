@@ -1,6 +1,6 @@
-// What went wrong with changes of the members in other systems, each as the story that was published. The
-// cluster checks after every step that a term has one leader and that nothing committed is lost. Stories that
-// need whole nodes are in test/sim/membership-bugs.test.ts.
+// Replays published membership bugs of other systems. After every step the cluster checks that a term has one
+// leader and that nothing committed is lost. Cases that need full nodes are in
+// test/sim/membership-bugs.test.ts.
 
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../src/raft/types.js';
@@ -10,7 +10,7 @@ import type { VirtualCluster } from './virtual-cluster.js';
 const four = [...three, 'n4'];
 const five = [...four, 'n5'];
 
-/** All of them end and start again: they know no leader, and nothing is on its way. */
+/** Restarts the nodes, so that they know no leader and have no messages in flight. */
 function restart(cluster: VirtualCluster, nodes: readonly NodeId[]): void {
   cluster.network = [];
   for (const nodeId of nodes) {
@@ -19,7 +19,9 @@ function restart(cluster: VirtualCluster, nodes: readonly NodeId[]): void {
   }
 }
 
-/** With all ways open, one of `voters` comes to lead, and what it is given reaches them all. */
+/**
+ * Heals the network, and expects one of `voters` to be elected and to replicate a proposal to all of them.
+ */
 function expectAgreement(cluster: VirtualCluster, voters: readonly NodeId[]): void {
   cluster.passes = () => true;
   cluster.pass(5_000);
@@ -33,7 +35,7 @@ function expectAgreement(cluster: VirtualCluster, voters: readonly NodeId[]): vo
   }
 }
 
-// Two leaders each change four voters by one, and the majorities of the two results have nobody in common.
+// Two leaders each change a four-voter configuration by one, and the majorities of the results are disjoint.
 describe.each([
   { story: 'one comes, one goes', first: five, second: ['n2', 'n3', 'n4'], withSecond: ['n2', 'n3'] },
   { story: 'two come', first: five, second: [...four, 'n6'], withSecond: ['n2', 'n3', 'n6'] },
@@ -46,19 +48,20 @@ describe.each([
     const cluster = led(four);
     for (const nodeId of ['n5', 'n6']) cluster.start(nodeId);
     const { commitIndex } = cluster.raft('n1');
-    // No other one of the four hears of the first change.
+    // None of the other three voters receives the first change.
     cut(cluster, 'n1', 'n5');
     expect(cluster.change('n1', to(first)).proposal).toMatchObject({ accepted: true });
     cluster.stabilize();
     cluster.crash('n1');
-    // n4 votes for the second leader, and gets no entry of it.
+    // n4 votes for the second leader, but receives none of its entries.
     restart(cluster, ['n2', 'n3', 'n4']);
     cluster.passes = (message) => message.kind !== 'appendEntries' || withSecond.includes(message.to);
     expect(cluster.elect('n2').role).toBe('leader');
     const { proposal } = cluster.change('n2', to(second));
     cluster.stabilize();
     const committed = cluster.raft('n2').commitIndex;
-    // The first one is back among those who have nothing of the second, and overwrites it if it is elected.
+    // The first leader rejoins nodes that lack the second leader's entries, and would overwrite them if
+    // elected.
     cut(cluster, ...withSecond);
     cluster.restart('n1');
     cluster.pass(5_000);
@@ -72,7 +75,7 @@ describe.each([
 });
 
 describe('an election', () => {
-  it('openraft#1796: ends where some have the longer log, with a change, and some the higher term', () => {
+  it('openraft#1796: completes when some nodes have a longer log with a change and others a higher term', () => {
     const six = [...five, 'n6'];
     const cluster = led(six);
     const { currentTerm, lastIndex } = cluster.raft('n1');
@@ -96,14 +99,14 @@ describe('an election', () => {
   it.each([
     { lacks: 'old', side: ['n1', 'n4', 'n5'] },
     { lacks: 'new', side: three },
-  ])('CCF#4018: is not won by most of all voters without most of the $lacks ones', ({ side }) => {
+  ])('CCF#4018: is not won by an overall majority without a majority of the $lacks voters', ({ side }) => {
     const cluster = led();
     for (const nodeId of ['n4', 'n5']) cluster.start(nodeId);
     cut(cluster, ...side);
     cluster.change('n1', joint(three, ['n1', 'n4', 'n5']));
     cluster.pass(100);
     restart(cluster, five);
-    // Pre-votes reach everybody, so that the votes are what decides.
+    // Pre-votes reach all nodes, so that the real votes decide.
     cluster.passes = ({ kind, to }) => kind !== 'requestVote' || side.includes(to);
     expect(cluster.elect('n1').role).toBe('candidate');
     for (const nodeId of side) expect(cluster.raft(nodeId).votedFor).toBe('n1');
@@ -111,7 +114,7 @@ describe('an election', () => {
     expect(cluster.elect('n1').role).toBe('leader');
   });
 
-  it('etcd#7625: goes by the newest configuration in the log, applied or not', () => {
+  it('etcd#7625: uses the latest configuration in the log, applied or not', () => {
     const cluster = led();
     for (const nodeId of ['n4', 'n5']) cluster.start(nodeId);
     const { appliedIndex } = cluster.raft('n2');
@@ -129,7 +132,7 @@ describe('an election', () => {
     expectAgreement(cluster, ['n1', 'n4', 'n5']);
   });
 
-  it('etcd#10998: gets the vote of a learner that has not heard that it votes', () => {
+  it('etcd#10998: gets the vote of a learner that has not learned of its promotion', () => {
     const cluster = led(['n1', 'n2']);
     cluster.start('n3');
     cluster.change('n1', { voters: ['n1', 'n2'], learners: ['n3'] });
@@ -157,13 +160,13 @@ describe('an election', () => {
   });
 });
 
-describe('who is removed', () => {
-  it('logcabin#56, hashicorp/raft#524: while it is cut off disturbs nobody when it is back', () => {
+describe('a removed member', () => {
+  it('logcabin#56, hashicorp/raft#524: does not disrupt the cluster after a partition', () => {
     const cluster = led();
     const { currentTerm } = cluster.raft('n1');
     cut(cluster, 'n3');
     cluster.change('n1', joint(three, ['n1', 'n2']));
-    // So long that the leader has given up telling it.
+    // Long enough for the leader to stop notifying it.
     cluster.pass(11_000);
     let asked = 0;
     cluster.onStep = (_, input) => {
@@ -174,7 +177,7 @@ describe('who is removed', () => {
     expect(cluster.raft('n1')).toMatchObject({ role: 'leader', currentTerm });
   });
 
-  it("etcd's confchange_v1_remove_leader: while it leads does not count, and drops nothing silently", () => {
+  it("etcd's confchange_v1_remove_leader: does not count itself while it leads, and drops no proposal silently", () => {
     const cluster = led();
     const jointIndex = cluster.raft('n1').lastIndex + 1;
     cluster.change('n1', joint(three, ['n2', 'n3']));

@@ -1,11 +1,11 @@
-// The rules about changes of the members, one test each, with the section in the name.
+// The membership change rules, one test each, titled with the dissertation's section.
 
 import { describe, expect, it } from 'vitest';
 import { cut, joint, led, three } from './changes.js';
 import { VirtualCluster } from './virtual-cluster.js';
 
 describe('learners', () => {
-  it('§4.2.1: one that comes gets the log, and nothing waits for it', () => {
+  it('§4.2.1: a new learner receives the log, and commits do not wait for it', () => {
     const cluster = led();
     cluster.propose('n1', 'a');
     cluster.start('n4');
@@ -23,7 +23,7 @@ describe('learners', () => {
 });
 
 describe('voters', () => {
-  it('§4.3: change over a joint configuration, which its leader ends by itself', () => {
+  it('§4.3: change through a joint configuration, which the leader completes by itself', () => {
     const cluster = led();
     for (const nodeId of ['n4', 'n5']) cluster.start(nodeId);
     cluster.change('n1', joint(three, [...three, 'n4', 'n5']));
@@ -35,7 +35,7 @@ describe('voters', () => {
     }
   });
 
-  it('§4.3: nothing is committed in between without both majorities', () => {
+  it('§4.3: a joint configuration commits nothing without both majorities', () => {
     const cluster = led();
     for (const nodeId of ['n4', 'n5', 'n6']) cluster.start(nodeId);
     cut(cluster, 'n4', 'n5', 'n6');
@@ -48,7 +48,7 @@ describe('voters', () => {
     expect(cluster.leader?.configuration.voters).toEqual(['n4', 'n5', 'n6']);
   });
 
-  it('§4.2.2: a leader that is removed brings that about, hands over, and is no leader any more', () => {
+  it('§4.2.2: a removed leader completes the change, transfers leadership and steps down', () => {
     const cluster = led();
     cluster.change('n1', joint(three, ['n2', 'n3']));
     cluster.pass(250);
@@ -59,12 +59,12 @@ describe('voters', () => {
     expect(cluster.leader?.currentTerm).toBe(term);
   });
 
-  // Who retires too early leaves no majority: CCF#5973, openraft#2091.
-  it('§4.2.2: who is outside the newest configuration leads, where nobody else can commit it', () => {
+  // Retiring too early leaves no majority: CCF#5973, openraft#2091.
+  it('§4.2.2: a node outside the latest configuration leads if no other can commit it', () => {
     const cluster = led(['n1', 'n2', 'n3']);
     for (const nodeId of ['n4', 'n5']) cluster.start(nodeId);
     cluster.change('n1', joint(three, ['n3', 'n4', 'n5']));
-    // The joint one is committed everywhere; the one after it only reaches who is not in it.
+    // The joint configuration is committed everywhere. The final one reaches only nodes that it removes.
     cluster.passes = (message) => {
       const isLast = message.kind === 'appendEntries' && message.prevLogIndex + message.entries.length >= 3;
       return !(isLast && ['n3', 'n4', 'n5'].includes(message.to));
@@ -90,7 +90,7 @@ describe('a change', () => {
     expect(second.proposal).toEqual({ accepted: false, reason: 'changing' });
   });
 
-  it('waits for an entry of the own term to be committed (raft-dev, July 2015)', () => {
+  it('waits until the leader has committed an entry in its term (raft-dev, July 2015)', () => {
     const cluster = new VirtualCluster({ voters: three });
     cluster.passes = ({ kind }) => kind !== 'appendEntries';
     cluster.elect('n1');
@@ -125,8 +125,8 @@ describe('a change', () => {
   });
 });
 
-describe('who was removed', () => {
-  it('is sent to until it knows', () => {
+describe('a removed member', () => {
+  it('receives entries until it learns of its removal', () => {
     const cluster = led();
     cluster.change('n1', joint(three, ['n1', 'n2']));
     cluster.pass(300);
@@ -140,7 +140,7 @@ describe('who was removed', () => {
     ).toEqual(['n2']);
   });
 
-  it('is given up after a while when it does not answer', () => {
+  it('is dropped after a timeout if it does not respond', () => {
     const cluster = led();
     cluster.crash('n3');
     cluster.change('n1', joint(three, ['n1', 'n2']));

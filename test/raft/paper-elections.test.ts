@@ -16,14 +16,14 @@ function led(voters = three): VirtualCluster {
   return cluster;
 }
 
-/** n1, which asked, becomes a candidate by the consent of n2. */
+/** Makes the pre-candidate n1 a candidate with n2's pre-vote. */
 function winPreVote(cluster: VirtualCluster): void {
   cluster.deliver();
   cluster.deliver(1);
   expect(cluster.raft('n1').role).toBe('candidate');
 }
 
-/** The messages of a kind that left in the last step of a node, at once or with a unit. */
+/** The messages of one kind from a node's last step, whether sent immediately or after a WAL write. */
 function sent<Kind extends Message['kind']>(cluster: VirtualCluster, nodeId: string, kind: Kind) {
   const output = cluster.member(nodeId).lastOutput;
   const messages = [...(output?.messages ?? []), ...(output?.messagesAfterPersist ?? [])];
@@ -138,7 +138,7 @@ describe('elections', () => {
     cluster.timeout('n1');
     cluster.stabilize();
     expect(cluster.raft('n1').role).toBe('candidate');
-    // Another's vote arrives before its own is on disk, as it may after a crash of the test's making.
+    // Another node's vote arrives before its own is durable.
     const message = {
       kind: 'requestVoteResult',
       from: 'n2',
@@ -155,7 +155,7 @@ describe('elections', () => {
     expect(cluster.raft('n1').role).toBe('leader');
   });
 
-  it('§5.2: a member alone leads as soon as its vote is durable, and commits when its entries are', () => {
+  it('§5.2: a sole member leads once its vote is durable, and commits once its entries are', () => {
     const cluster = new VirtualCluster({ voters: ['n1'], slowDisks: true });
     expect(cluster.raft('n1').deadlineMs).toBe(cluster.now);
     cluster.timeout('n1');
@@ -193,7 +193,7 @@ describe('elections', () => {
     expect(deadlines.size).toBeGreaterThan(30);
   });
 
-  it('§9.6: members that have just started elect soon, and one that starts later disturbs nobody', () => {
+  it('§9.6: newly started members elect quickly, and a late starter does not disrupt the leader', () => {
     const cluster = new VirtualCluster({ voters: three, config: { startElectionMsMin: 10 } });
     cluster.pass(100);
     const { leaderId, currentTerm } = cluster.raft('n1');
@@ -255,7 +255,7 @@ describe('elections', () => {
     expect(cluster.raft('n2').role).toBe('precandidate');
   });
 
-  it('§3.4: granting a vote puts off the own election, refusing does not', () => {
+  it('§3.4: granting a vote resets the election timer, and rejecting one does not', () => {
     const cluster = new VirtualCluster({ voters: three }, { n1: { terms: [1], currentTerm: 1 } });
     cluster.now += 290;
     const before = cluster.raft('n1').deadlineMs;
@@ -267,7 +267,7 @@ describe('elections', () => {
 });
 
 describe('pre-vote and check-quorum', () => {
-  it('§9.6: a pre-vote changes neither term nor vote nor timer, of the asking or of the asked', () => {
+  it('§9.6: a pre-vote changes no term, vote or timer on either side', () => {
     const cluster = new VirtualCluster({ voters: three });
     const before = cluster.raft('n2').deadlineMs;
     const output = cluster.timeout('n1');
@@ -278,7 +278,7 @@ describe('pre-vote and check-quorum', () => {
     expect(cluster.raft('n1').currentTerm).toBe(0);
   });
 
-  it('§9.6: a member cut off and back again disturbs nobody', () => {
+  it('§9.6: a member that returns from a partition does not disrupt the leader', () => {
     const cluster = led();
     cluster.passes = ({ from, to }) => from !== 'n3' && to !== 'n3';
     cluster.pass(10_000);
@@ -290,7 +290,7 @@ describe('pre-vote and check-quorum', () => {
     );
   });
 
-  it('§4.2.3: who hears from a leader grants no vote and adopts no term, but for a transfer', () => {
+  it('§4.2.3: a member with a live leader grants no vote and adopts no term, except in a transfer', () => {
     const cluster = led();
     cluster.step('n3', requestVote('n3', 5, [9, 9]));
     expect(cluster.raft('n3').currentTerm).toBe(1);
@@ -316,7 +316,7 @@ describe('pre-vote and check-quorum', () => {
     expect(cluster.raft('n1').votedFor).toBe('n1');
   });
 
-  it('a broken link to the leader starts a pre-vote soon, and the leader alive ends it (timing only)', () => {
+  it('a broken link to the leader starts an early pre-vote, which a live leader ends', () => {
     const cluster = led();
     cluster.step('n2', { kind: 'peerDown', peer: 'n3' });
     expect(cluster.raft('n2').deadlineMs - cluster.now).toBeGreaterThan(60);
@@ -342,7 +342,7 @@ describe('pre-vote and check-quorum', () => {
   });
 });
 
-describe('members and strangers', () => {
+describe('members and non-members', () => {
   it('§4.2.1: a learner neither campaigns nor counts', () => {
     const cluster = new VirtualCluster({ voters: ['n1', 'n2'], learners: ['l1'] });
     for (let times = 0; times < 5; times++) cluster.timeout('l1');
@@ -366,7 +366,7 @@ describe('members and strangers', () => {
     expect(cluster.raft('n1').role).not.toBe('leader');
   });
 
-  it('§4.2.3: who is no member disturbs no leader, whatever its term', () => {
+  it('§4.2.3: a non-member cannot disrupt a leader, whatever its term', () => {
     const cluster = led();
     cluster.step('n2', requestVote('n2', 9, [9, 9], { from: 'n9', transfer: true }));
     const timeoutNow = { kind: 'timeoutNow', from: 'n9', to: 'n2', term: 9 } as const;
@@ -374,7 +374,7 @@ describe('members and strangers', () => {
     expect(cluster.raft('n2').currentTerm).toBe(1);
   });
 
-  it('§4.1: votes are given to who is in no configuration known here, or nobody might ever lead', () => {
+  it('§4.1: votes are granted to a node outside every known configuration, which may be the only one that can lead', () => {
     const cluster = led();
     cluster.now += 1_000;
     cluster.step('n2', requestVote('n2', 9, [9, 9], { from: 'n9' }));

@@ -28,7 +28,7 @@ function termsOf(cluster: VirtualCluster, nodeId: string): (Term | undefined)[] 
 }
 
 describe('AppendEntries at the follower', () => {
-  it('§5.3: refuses without the entry before, and hints at the end of an older term', () => {
+  it('§5.3: rejects a request whose previous entry is missing, and hints at the end of an older term', () => {
     const cluster = follower([1, 1, 2, 2, 2]);
     cluster.step('n1', append([9, 4], [5]));
     expect(lastSent(cluster, 'n1')).toMatchObject([
@@ -49,7 +49,7 @@ describe('AppendEntries at the follower', () => {
     expect(termsOf(cluster, 'n1')).toEqual([1, 1, 4]);
   });
 
-  it('§5.3: a message that ends before the log does removes nothing (it may be an old one)', () => {
+  it('§5.3: a request that ends before the end of the log removes nothing', () => {
     const cluster = follower([1, 1, 2, 2]);
     const output = cluster.step('n1', append([1, 1], [1, 2]));
     expect(output.truncateSuffix).toBeUndefined();
@@ -60,7 +60,7 @@ describe('AppendEntries at the follower', () => {
     ]);
   });
 
-  it('§5.3: of entries known in part, only the new ones go to disk', () => {
+  it('§5.3: writes only the new entries of a partly known request', () => {
     const cluster = follower([1, 1]);
     const output = cluster.step('n1', append([0, 0], [1, 1, 3, 5]));
     expect(output.truncateSuffix).toBeUndefined();
@@ -95,7 +95,7 @@ describe('AppendEntries at the follower', () => {
     expect(lastSent(cluster, 'n1')).toMatchObject([{ success: true, matchIndex: 4 }]);
   });
 
-  it('stops when a leader contradicts what is committed, rather than remove it', () => {
+  it('stops rather than remove a committed entry that conflicts with the leader', () => {
     const cluster = follower([1, 1, 2], 3);
     cluster.mayContradict = true;
     const { contradiction } = cluster.step('n1', append([1, 1], [1, 3, 5]));
@@ -108,7 +108,7 @@ describe('AppendEntries at the follower', () => {
     ['terms that go back', { entries: entriesFrom(3, [4, 3]) }, /entry 4 of term 3 after term 4/],
     ['an entry of a later term than its own', { entries: entriesFrom(3, [9]) }, /term 9, above its own term/],
     ['another receiver', { to: 'n3' }, /not to n1/],
-  ])('refuses a message with %s, and nothing has changed', (_what, part, message) => {
+  ])('rejects a message with %s, and changes nothing', (_what, part, message) => {
     const cluster = follower([1, 1]);
     expect(() => cluster.step('n1', append([2, 1], [5], part))).toThrow(message);
     expect(cluster.raft('n1').currentTerm).toBe(1);
@@ -138,7 +138,7 @@ describe('replication by the leader', () => {
     expect(raft.handedOutIndex).toBe(3);
   });
 
-  it('§5.3: an entry is sent to all at once, and sent again until it is acknowledged', () => {
+  it('§5.3: an entry is sent to all followers at once, and resent until it is acknowledged', () => {
     const cluster = led();
     let losing = true;
     cluster.passes = ({ kind, to }) => !(losing && kind === 'appendEntries' && to === 'n3');
@@ -173,7 +173,7 @@ describe('replication by the leader', () => {
     expect(output.messages.map(({ kind }) => kind)).toEqual(['appendEntries', 'appendEntries']);
   });
 
-  it('§10.2.2: entries are pipelined within the window, one message for what one step brings', () => {
+  it('§10.2.2: entries are pipelined within the window, with one message per step', () => {
     const cluster = led();
     for (const payload of ['a', 'b', 'c']) cluster.propose('n1', payload);
     const toN2 = cluster.network.filter(({ to }) => to === 'n2') as AppendEntries[];
@@ -187,7 +187,7 @@ describe('replication by the leader', () => {
     expect(cluster.network.map(({ to }) => to)).toEqual(['n2', 'n3']);
   });
 
-  it('nobody can make the leader believe in what it never sent', () => {
+  it('the leader ignores acknowledgements of anything it never sent', () => {
     const cluster = led();
     const result = { from: 'n2', to: 'n1', term: 1 } as const;
     const acknowledgement = { ...result, kind: 'appendEntriesResult', success: true, matchIndex: 9 } as const;
@@ -208,7 +208,7 @@ describe('replication by the leader', () => {
     expect(() => cluster.step('n1', round)).toThrow(/acknowledges round 99/);
   });
 
-  it('are not followed by who never acknowledged what a heartbeat says, in this term or a later one', () => {
+  it('a follower rejects a heartbeat that commits entries it never acknowledged, in this term or a later one', () => {
     const cluster = new VirtualCluster({ voters: ['n1', 'n2', 'n3'] });
     for (const term of [1, 2]) {
       const before = cluster.raft('n1').currentTerm;
@@ -221,7 +221,7 @@ describe('replication by the leader', () => {
 });
 
 describe('leadership transfer', () => {
-  it('§3.10: goes to the member that is furthest when none is named, and refuses proposals meanwhile', () => {
+  it('§3.10: defaults to the most up-to-date member, and rejects proposals meanwhile', () => {
     const cluster = led();
     cluster.passes = ({ to }) => to !== 'n2';
     cluster.propose('n1', 'a');
@@ -236,7 +236,7 @@ describe('leadership transfer', () => {
     expect(cluster.propose('n1', 'c').proposal).toEqual({ accepted: false, reason: 'notLeader' });
   });
 
-  it('§3.10: is given up after an election timeout, and a TimeoutNow that was lost is sent again', () => {
+  it('§3.10: is aborted after an election timeout, and a lost TimeoutNow is resent', () => {
     const cluster = led();
     cluster.passes = ({ kind }) => kind !== 'timeoutNow';
     cluster.step('n1', { kind: 'transferLeadership', to: 'n3' });

@@ -1,5 +1,5 @@
-// The rules of logs that begin after 1, of members that need a snapshot and of members that lost their log,
-// one test each. Sections are the dissertation's; other names are bugs of other systems.
+// The rules for truncated logs, members that need a snapshot and members that lost their log, one test each.
+// Titles cite the dissertation or bugs of other systems.
 
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
@@ -22,7 +22,7 @@ function led(): VirtualCluster {
   return cluster;
 }
 
-/** The same, but n3 misses entries 3 to 6, of which n1 has truncated all but 6; then it is heard again. */
+/** Like `led`, but n3 misses entries 3 to 6, and n1 has truncated all of them but 6. Then n3 reconnects. */
 function withLaggard(): VirtualCluster {
   const cluster = new VirtualCluster({ voters: three });
   cluster.slowSendings = true;
@@ -51,7 +51,7 @@ function sentTo(cluster: VirtualCluster, peer: string, kind: Message['kind']): M
   return cluster.network.filter((message) => message.to === peer && message.kind === kind);
 }
 
-/** Time passes; the kinds of what n1 sends to n3 meanwhile. */
+/** Advances time, and returns the kinds of messages that n1 sends to n3. */
 function kindsToN3(cluster: VirtualCluster, milliseconds: number): Set<string> {
   const kinds = new Set<string>();
   const { passes } = cluster;
@@ -65,7 +65,7 @@ function kindsToN3(cluster: VirtualCluster, milliseconds: number): Set<string> {
 }
 
 describe('truncation of the prefix', () => {
-  it('§5.1: only what is applied, and so in the state machine, is discarded', () => {
+  it('§5.1: discards only applied entries', () => {
     const cluster = led();
     cluster.propose('n1', 'd');
     expect(() => cluster.step('n1', { kind: 'truncatePrefix', index: 5 })).toThrow(AssertionError);
@@ -83,7 +83,7 @@ describe('truncation of the prefix', () => {
     expect(cluster.raft('n1').termAt(2)).toBeUndefined();
   });
 
-  it('§5.1: of an empty log the last included term stands for the log in votes', () => {
+  it('§5.1: an empty log uses its last included term in votes', () => {
     const cluster = led();
     for (const nodeId of three) cluster.truncate(nodeId, 4);
     expect(cluster.raft('n2').lastTerm).toBe(1);
@@ -93,7 +93,7 @@ describe('truncation of the prefix', () => {
     expect(three.map((nodeId) => cluster.member(nodeId).applied.length)).toEqual([5, 5, 5]);
   });
 
-  it('§6.4: reads go on where the last entry committed is the base', () => {
+  it('§6.4: reads work when the last committed entry is the base', () => {
     const cluster = led();
     cluster.truncate('n1', 4);
     cluster.step('n1', { kind: 'readIndex', requestId: 7 });
@@ -101,7 +101,7 @@ describe('truncation of the prefix', () => {
     expect(cluster.member('n1').reads.get(7)).toBe(4);
   });
 
-  it('etcd#2918: followers that have what was truncated are not disturbed, and those in flight go on', () => {
+  it('etcd#2918: does not affect followers that have the truncated entries or have them in flight', () => {
     const cluster = led();
     cluster.passes = ({ to }) => to !== 'n3';
     cluster.propose('n1', 'd');
@@ -115,7 +115,7 @@ describe('truncation of the prefix', () => {
     expect(cluster.raft('n2').commitIndex).toBe(6);
   });
 
-  it('etcd#2918: entries read from disk for a follower are of no use once they were truncated', () => {
+  it('etcd#2918: entries read from disk for a follower are dropped once they are truncated', () => {
     const cluster = new VirtualCluster({ voters: three, config: { entryCacheBytesMax: 1 } });
     cluster.elect('n1');
     cluster.pass(100);
@@ -125,7 +125,7 @@ describe('truncation of the prefix', () => {
     cluster.pass(100);
     cluster.restart('n3');
     cluster.slowSendings = true;
-    // n3's refusal leads to a read of entry 2; before it comes back, the entry is gone.
+    // n3's rejection starts a read of entry 2, which is truncated before the read completes.
     while (cluster.member('n1').toRead.length === 0) {
       if (cluster.deliver() !== undefined) continue;
       cluster.timeout('n1');
@@ -147,7 +147,7 @@ describe('truncation of the prefix', () => {
   });
 });
 
-describe('AppendEntries at a follower whose log begins after the message does', () => {
+describe("AppendEntries that starts before the base of the follower's log", () => {
   it('RedisLabs/raft#49: prevLogIndex 0 appends nothing twice', () => {
     const cluster = follower([1, 1, 2, 3, 3], 3);
     const output = cluster.step('n1', append([0, 0], [1, 1, 2, 3, 3, 5]));
@@ -162,7 +162,7 @@ describe('AppendEntries at a follower whose log begins after the message does', 
     expect(lastSent(cluster, 'n1')).toMatchObject([{ success: true, matchIndex: 3 }]);
   });
 
-  it('§5.3: what conflicts above the base is removed, the base is not', () => {
+  it('§5.3: removes conflicting entries above the base, but not the base', () => {
     const cluster = follower([1, 1, 2, 3, 3], 3);
     const output = cluster.step('n1', append([2, 1], [2, 5]));
     expect(output.truncateSuffix).toBe(4);
@@ -179,7 +179,7 @@ describe('AppendEntries at a follower whose log begins after the message does', 
     expect(lastSent(cluster, 'n1')).toMatchObject([{ success: false, hintIndex: 3, hintTerm: 2 }]);
   });
 
-  it('stops when a leader has another entry where the log begins', () => {
+  it('stops if the leader has a different entry at the base', () => {
     const cluster = follower([1, 1, 2, 3, 3], 3);
     cluster.mayContradict = true;
     const { contradiction } = cluster.step('n1', append([2, 1], [4, 5]));
@@ -187,8 +187,8 @@ describe('AppendEntries at a follower whose log begins after the message does', 
   });
 });
 
-describe('a follower that needs what the log does not hold', () => {
-  it('§5.3: is named for a snapshot when its own answer says so, once, and gets heartbeats only', () => {
+describe('a follower that needs truncated entries', () => {
+  it('§5.3: is listed for a snapshot once, after its own rejection, and then gets only heartbeats', () => {
     const cluster = withLaggard();
     let asked = 0;
     cluster.onStep = (_member, _input, output) => (asked += output.sendSnapshots.length);
@@ -201,7 +201,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.raft('n3').commitIndex, 'told through what it has acknowledged').toBe(2);
   });
 
-  it('is not named while nothing is heard from it, whatever is truncated', () => {
+  it('is not listed for a snapshot while it is silent', () => {
     const cluster = led();
     cluster.crash('n3');
     cluster.propose('n1', 'd', 'e');
@@ -215,11 +215,11 @@ describe('a follower that needs what the log does not hold', () => {
     expect(progressOf(cluster, 'n3')).toMatchObject({ mode: 'probe', matchIndex: 4, nextIndex: 7 });
   });
 
-  it('is asked first by a new leader whose log begins after 1; it may have everything', () => {
+  it('is probed first by a new leader with a truncated log, because it may have everything', () => {
     const cluster = led();
     cluster.truncate('n2', 4);
     cluster.crash('n1');
-    // The others do not count on it any more, and have not begun to ask.
+    // The others no longer consider the leader alive, but have not started a pre-vote.
     cluster.now += 301;
     cluster.elect('n2');
     cluster.pass(100);
@@ -230,7 +230,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.sendings).toEqual([]);
   });
 
-  it('is not named for an old acknowledgement of less than it has', () => {
+  it('is not listed for a snapshot because of a stale acknowledgement', () => {
     const cluster = led();
     cluster.truncate('n1', 4);
     cluster.step('n1', { kind: 'peerReset', peer: 'n3' });
@@ -243,7 +243,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.sendings).toEqual([]);
   });
 
-  it('goes on after the snapshot', () => {
+  it('resumes replication after the snapshot', () => {
     const cluster = withLaggard();
     cluster.pass(200);
     expect(cluster.finishSending(0)).toBe('installed');
@@ -254,7 +254,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.member('n3').applied.map(({ index }) => index)).toEqual([1, 2, 3, 4, 5, 6, 7]);
   });
 
-  it('is named again after a sending that failed, once it is heard', () => {
+  it('is listed again after a failed transfer, once it responds', () => {
     const cluster = withLaggard();
     cluster.pass(200);
     cluster.passes = ({ from }) => from !== 'n3';
@@ -268,7 +268,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.sendings.map(({ to }) => to)).toEqual(['n3']);
   });
 
-  it.each(['peerUp', 'peerReset'] as const)('is asked anew after %s', (kind) => {
+  it.each(['peerUp', 'peerReset'] as const)('is probed again after %s', (kind) => {
     const cluster = withLaggard();
     cluster.pass(200);
     cluster.step('n1', { kind, peer: 'n3' });
@@ -278,7 +278,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.sendings.length, 'the answer is the same').toBe(2);
   });
 
-  it('stays named when its link breaks: the sending has an end of its own', () => {
+  it('stays in mode snapshot when its link breaks, until the transfer ends', () => {
     const cluster = withLaggard();
     cluster.pass(200);
     cluster.step('n1', { kind: 'peerDown', peer: 'n3' });
@@ -287,7 +287,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.sendings.length).toBe(1);
   });
 
-  it('is replicated to at once when it acknowledges what the log goes on from', () => {
+  it('resumes replication as soon as it acknowledges the base of the log', () => {
     const cluster = withLaggard();
     cluster.pass(200);
     const late = { kind: 'appendEntriesResult', from: 'n3', to: 'n1', term: 1, success: true } as const;
@@ -306,7 +306,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(progressOf(cluster, 'n3').mode, 'the end of the sending is of no interest').toBe('replicate');
   });
 
-  it('counts for reads and for the quorum as ever, and is no target of a transfer of leadership', () => {
+  it('still counts for reads and check-quorum, but cannot be a transfer target', () => {
     const cluster = withLaggard();
     cluster.pass(200);
     cluster.crash('n2');
@@ -322,7 +322,7 @@ describe('a follower that needs what the log does not hold', () => {
   it.each([
     ['nobody, when all need snapshots', [] as string[], false],
     ['a member that is not heard rather than one that needs a snapshot', ['n2'], true],
-  ])('§3.10: is not the furthest member: that is %s', (_what, down, isTransferring) => {
+  ])('§3.10: is not chosen as the transfer target, which is %s', (_what, down, isTransferring) => {
     const leader = { terms: [1, 1, 1, 1], currentTerm: 1, baseIndex: 3 };
     const behind = { terms: [1], currentTerm: 1 };
     const cluster = new VirtualCluster({ voters: three }, { n1: leader, n2: behind, n3: behind });
@@ -335,7 +335,7 @@ describe('a follower that needs what the log does not hold', () => {
     expect(cluster.raft('n1').isTransferring).toBe(isTransferring);
   });
 
-  it('ends a transfer of leadership to it: proposals go on', () => {
+  it('aborts a leadership transfer to it, so proposals resume', () => {
     const cluster = withLaggard();
     cluster.step('n1', { kind: 'transferLeadership', to: 'n3' });
     expect(cluster.raft('n1').isTransferring).toBe(true);
@@ -357,7 +357,7 @@ describe('a follower that needs what the log does not hold', () => {
 });
 
 describe('a snapshot at the member that installs it', () => {
-  it('hashicorp/raft#697: takes the place of a log that conflicts with it, all of it', () => {
+  it('hashicorp/raft#697: replaces the whole of a conflicting log', () => {
     const preset = { terms: [1, 1, 3, 3, 3], currentTerm: 3, baseIndex: 4 };
     const stale = { terms: [1, 1, 2, 2, 2, 2, 2], currentTerm: 2 };
     const cluster = new VirtualCluster({ voters: three }, { n1: preset, n2: preset, n3: stale });
@@ -369,7 +369,7 @@ describe('a snapshot at the member that installs it', () => {
     expect(cluster.member('n3').applied.map(({ term }) => term)).toEqual([1, 1, 3, 3, 3, 4]);
   });
 
-  it('etcd#1763: is not needed where the log holds its last entry; what follows it stays', () => {
+  it('etcd#1763: is dropped if the log has its last entry, and later entries stay', () => {
     const cluster = led();
     const view = cluster.view('n2');
     cluster.propose('n1', 'd', 'e');
@@ -378,7 +378,7 @@ describe('a snapshot at the member that installs it', () => {
     expect(cluster.raft('n3').lastIndex).toBe(6);
   });
 
-  it('etcd#18055: two in short order, and one that is older than what the first one brought', () => {
+  it('etcd#18055: handles two in quick succession, and one older than the first', () => {
     const cluster = withLaggard();
     const first = cluster.view('n1');
     cluster.propose('n1', 'f');
@@ -406,7 +406,7 @@ describe('a snapshot at the member that installs it', () => {
     expect(installedState(kept, { ...base, senderTerm: 5 }).hardState.votedFor).toBe('n2');
   });
 
-  it('frees it from a leader that was replaced before the snapshot was committed', () => {
+  it('makes the member reject a leader deposed before the snapshot was committed', () => {
     const preset = { terms: [1, 1], currentTerm: 2, commitIndex: 2 };
     const cluster = new VirtualCluster(
       { voters: ['n1', 'n2', 'n3', 'n4', 'n5'] },
@@ -482,7 +482,7 @@ describe('a member that has lost its log', () => {
     expect(cluster.raft('n1').commitIndex, 'only n1 has entry 5').toBe(4);
   });
 
-  it('gives no vote and no pre-vote until it has caught up, and says its term', () => {
+  it('grants no vote or pre-vote until it has caught up, but reports its term', () => {
     const cluster = withDamaged();
     cluster.now += 10_000;
     const log = { lastLogIndex: 9, lastLogTerm: 8 };
@@ -511,7 +511,7 @@ describe('a member that has lost its log', () => {
     expect(lastSent(cluster, 'n3')).toMatchObject([{ voteGranted: false }]);
   });
 
-  it('does not stand for election, neither on its own nor when it is told to', () => {
+  it('does not campaign, even when asked by TimeoutNow', () => {
     const cluster = withDamaged();
     cluster.crash('n1');
     cluster.crash('n2');
@@ -540,7 +540,7 @@ describe('a member that has lost its log', () => {
     expect(cluster.member('n3').applied.length).toBe(5);
   });
 
-  it('an entry that it had acknowledged survives: without its vote nobody is elected who misses it', () => {
+  it('cannot help elect a leader that lacks an entry it had acknowledged', () => {
     const cluster = led();
     // Entry 5 is committed by n1 and n3; n2 misses it. Then n3 loses it, and n1 is cut off.
     cluster.passes = ({ to }) => to !== 'n2';
@@ -559,7 +559,7 @@ describe('a member that has lost its log', () => {
     expect(cluster.raft('n2').termAt(5)).toBe(1);
   });
 
-  it('needs a snapshot when the others have truncated their logs, and stays a member that catches up', () => {
+  it('needs a snapshot if the others have truncated their logs, and is still catching up afterwards', () => {
     const cluster = led();
     for (const nodeId of ['n1', 'n2']) cluster.truncate(nodeId, 4);
     cluster.damage('n3', { keepsStore: false });

@@ -1,5 +1,5 @@
-// A leader's view of one follower: the rules of its three modes, and that it always finds the follower's log
-// again, whatever is lost, doubled or reordered on the way, without ever having more in flight than allowed.
+// A leader's progress for one follower: the three modes, the in-flight limits, and convergence despite lost,
+// duplicated and reordered messages.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -94,7 +94,9 @@ class Exchange {
     expect(this.progress.matchIndex).toBe(0);
   }
 
-  /** Nothing is lost any more; the leader has `lastIndex` and a heartbeat is answered now and then. */
+  /**
+   * Stops losing messages and runs until the follower has `lastIndex`, with occasional heartbeat responses.
+   */
   settle(lastIndex: number): void {
     for (let round = 0; round < 2_000 && this.progress.matchIndex < lastIndex; round++) {
       if (this.progress.mode === 'snapshot') this.snapshotEnds(true);
@@ -150,7 +152,7 @@ function holds(condition: boolean, rule: string): void {
 }
 
 describe('progress', () => {
-  it('never believes more than the follower has, keeps its limits, and catches up in the end', () => {
+  it('never overestimates the follower, respects its limits, and eventually catches up', () => {
     fc.assert(
       fc.property(fc.nat(8), fc.nat(8), fc.array(event, { maxLength: 80 }), (last, matches, events) => {
         const exchange = new Exchange(last, matches);
@@ -186,7 +188,7 @@ describe('progress', () => {
     expect(progress.canSend(1_000, limits)).toBe(true);
   });
 
-  it('does not move back for a refusal of what was acknowledged or asked before', () => {
+  it('ignores a stale rejection', () => {
     const progress = new Progress('n2', { baseIndex: 0, lastIndex: 9 }, 0);
     expect(progress.rejected(5, 4), 'another probe').toBe(false);
     expect(progress.rejected(9, 6)).toBe(true);
@@ -208,7 +210,7 @@ describe('progress of a peer that needs a snapshot', () => {
     return progress;
   }
 
-  it('is found out by its refusal, also where the entry it needs is the base itself', () => {
+  it('starts with its rejection, even if the needed entry is the base itself', () => {
     needing();
     const progress = new Progress('n2', { baseIndex: 5, lastIndex: 9 }, 0);
     expect(progress.rejected(9, 5)).toBe(true);
@@ -217,7 +219,7 @@ describe('progress of a peer that needs a snapshot', () => {
     expect([progress.mode, progress.nextIndex]).toEqual(['snapshot', 5]);
   });
 
-  it('is not changed by late refusals, heartbeats, or acknowledgements of too little', () => {
+  it('is not changed by late rejections, heartbeats or low acknowledgements', () => {
     const progress = needing();
     expect(progress.rejected(9, 2)).toBe(false);
     expect(progress.rejected(8, 7)).toBe(false);
@@ -229,13 +231,13 @@ describe('progress of a peer that needs a snapshot', () => {
     expect(() => progress.sent(6, 1)).toThrow(/needs a snapshot first/);
   });
 
-  it('goes on where the log does, as soon as it acknowledges that much', () => {
+  it('resumes replication once the peer acknowledges the base', () => {
     const progress = needing();
     progress.acknowledged(5);
     expect([progress.mode, progress.nextIndex]).toEqual(['replicate', 6]);
   });
 
-  it('is asked at the end of the log when the sending has ended, at once or when it is heard', () => {
+  it('probes at the end of the log after the transfer, immediately or at the next response', () => {
     for (const installed of [true, false]) {
       const log = { baseIndex: 5, lastIndex: 9 };
       const progress = needing(log);
@@ -250,7 +252,7 @@ describe('progress of a peer that needs a snapshot', () => {
 });
 
 describe('byte window', () => {
-  it('sums what is open, whatever is released in between', () => {
+  it('sums the outstanding batches across any releases', () => {
     const steps = fc.array(fc.record({ bytes: fc.nat(9), release: fc.nat(300) }), { maxLength: 300 });
     fc.assert(
       fc.property(steps, (pieces) => {

@@ -22,7 +22,7 @@ function isQuorum(set: ReadonlySet<NodeId>, { voters: incoming, outgoingVoters }
 }
 
 describe('quorum', () => {
-  it('is won by votes of a quorum and lost when none can be had any more (§4.3)', () => {
+  it('is won by a quorum of votes, and lost once no quorum is possible (§4.3)', () => {
     const answers = fc.dictionary(fc.constantFrom(...nodeIds, 'l', 'stranger'), fc.boolean());
     fc.assert(
       fc.property(configurations, answers, (configuration, given) => {
@@ -40,7 +40,7 @@ describe('quorum', () => {
     );
   });
 
-  it('of a joint configuration is one of each half: a majority of all together is none', () => {
+  it('of a joint configuration needs a majority of each half, not of their union', () => {
     const configuration = { voters: ['a', 'b', 'c'], outgoingVoters: ['c', 'd', 'e'], learners: [] };
     const grantedBy = (...nodes: NodeId[]) =>
       voteResult(configuration, new Map(nodes.map((node) => [node, true])));
@@ -49,7 +49,7 @@ describe('quorum', () => {
     expect(grantedBy('a', 'c', 'd')).toBe('won');
   });
 
-  it('has reached the largest value that the voters of a quorum have reached', () => {
+  it('finds the largest value that a quorum has reached', () => {
     const values = fc.array(fc.oneof(fc.nat(8), fc.constantFrom(Infinity, -Infinity)), {
       minLength: 7,
       maxLength: 7,
@@ -66,7 +66,7 @@ describe('quorum', () => {
     );
   });
 
-  it('knows who is who', () => {
+  it('classifies voters, learners and peers', () => {
     const configuration = { voters: ['a', 'b'], outgoingVoters: ['b', 'c'], learners: ['l'] };
     expect(peersOf(configuration, 'b')).toEqual(['a', 'c', 'l']);
     expect(['a', 'b', 'c', 'l', 'x'].map((node) => isVoter(configuration, node))).toEqual([

@@ -1,5 +1,5 @@
-// Many small clusters under random faults. This finds what nobody thought of, before the big simulator does;
-// what it finds becomes a scenario. A failure names its seed: run it alone with KVORUM_SEED.
+// Runs many small clusters under random faults, to find bugs more cheaply than the full simulator. A finding
+// becomes a scenario. A failure names its seed: run it alone with KVORUM_SEED.
 
 import { describe, expect, it } from 'vitest';
 import { isQuickTier, iterations } from '../iterations.js';
@@ -13,11 +13,11 @@ const stepsPerSeed = 4_000;
 describe('random clusters', () => {
   const coverage = emptyCoverage();
 
-  it('keep every promise under loss, reordering, crashes, cuts and slow disks, and agree when healed', () => {
+  it('stay safe under loss, reordering, crashes, partitions and slow disks, and converge when healed', () => {
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) randomRun(seed, stepsPerSeed, coverage);
   });
 
-  it.runIf(seeds > 1 && !isQuickTier)('get into the situations that matter', () => {
+  it.runIf(seeds > 1 && !isQuickTier)('reach every coverage point', () => {
     for (const [situation, times] of Object.entries(coverage)) {
       expect(times, `${situation} in ${seeds} runs`).toBeGreaterThan(seeds / 50);
     }

@@ -1,7 +1,6 @@
-// One random run of a small cluster, all of it drawn from a seed: sizes, limits, faults and their order. The
-// network loses, doubles and reorders; disks take their time; members crash back to what is durable; links
-// are cut one way. Every step is checked by the cluster itself; at the end everything heals, and the members
-// must agree and make progress.
+// One seeded random run of a small cluster. The network loses, duplicates and reorders messages, disks are
+// slow, crashes lose unsynced writes, and links are cut one way. The cluster checks every step. At the end
+// all faults heal, and the members must converge and make progress.
 
 import { expect } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -22,7 +21,7 @@ export interface Coverage extends SnapshotCoverage {
   refusedAppends: number;
   /** Reads that arrived at a leader that had been replaced and did not know it. */
   readsAtDeposed: number;
-  /** Reads for which a leader asked nobody. */
+  /** Reads served by a leader lease. */
   readsByLease: number;
 }
 
@@ -174,7 +173,7 @@ class RandomRun {
     const { prng, cluster, faults } = this;
     const position = prng.chance(faults.reorder) ? prng.integer(0, cluster.network.length) : 0;
     cluster.deliver(position, { keep: prng.chance(faults.double) });
-    // A doubled message is an old one soon; without a bound the network would be full of them.
+    // Bound the network, or duplicates would fill it with stale messages.
     if (cluster.network.length > 400) cluster.network.splice(prng.integer(0, 399), 1);
   }
 

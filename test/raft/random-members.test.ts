@@ -1,6 +1,6 @@
-// Clusters whose members come and go under random faults: what leads when, what is committed and by whom is
-// checked after every step. In the end everything heals, and whoever the members are then must agree and make
-// progress. A failure names its seed: run it alone with KVORUM_SEED.
+// Random membership changes under random faults, with leadership and commits checked after every step. At the
+// end all faults heal, and the remaining members must converge and make progress. A failure names its seed:
+// run it alone with KVORUM_SEED.
 
 import { expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -136,7 +136,7 @@ class ChangingRun {
   }
 }
 
-it('members come and go under faults, and no promise is broken', () => {
+it('random membership changes under faults preserve safety', () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       new ChangingRun(seed).run();
@@ -147,7 +147,7 @@ it('members come and go under faults, and no promise is broken', () => {
   }
 });
 
-it.runIf(seeds > 1 && !isQuickTier)('and the situations that matter are met', () => {
+it.runIf(seeds > 1 && !isQuickTier)('the random runs reach every coverage point', () => {
   for (const [situation, times] of Object.entries(coverage)) {
     expect(times, `${situation} in ${seeds} runs`).toBeGreaterThan(seeds / 10);
   }

@@ -1,7 +1,6 @@
-// The faults of a random run that have to do with where logs begin: prefixes are truncated at random points,
-// snapshots are taken early and arrive late, twice or never, from senders that lead no more, and logs are
-// lost after their entries were acknowledged. At the end it lets everything recover. Source: reliability
-// research, "Snapshots and log compaction".
+// The snapshot and compaction faults of a random run. Prefixes are truncated at random points; snapshots
+// arrive late, twice, never or from deposed leaders; and logs are lost after their entries were acknowledged.
+// Everything recovers at the end.
 
 import { expect } from 'vitest';
 import type { Prng } from '../../src/base/prng.js';
@@ -83,7 +82,8 @@ export class SnapshotFaults {
   }
 
   /**
-   * Every snapshot that was lost is noticed, every damaged member recovers. All members are up or recovering.
+   * Reports every lost snapshot and recovers every corrupted member. Precondition: all members are up or
+   * recovering.
    */
   heal(): void {
     const { cluster } = this;
@@ -130,7 +130,7 @@ export class SnapshotFaults {
     else this.count(result, isConflicting);
   }
 
-  /** A view that no leader asked for, on its way to anybody: a sender may have been replaced meanwhile. */
+  /** Takes an unrequested snapshot for later delivery to any member, possibly after its sender is deposed. */
   private takeStray(nodeId: NodeId): void {
     const { raft } = this.cluster.member(nodeId);
     const behind = this.cluster.running.filter(({ commitIndex }) => commitIndex < (raft?.appliedIndex ?? 0));
@@ -170,7 +170,7 @@ export class SnapshotFaults {
     return known !== undefined && known !== term;
   }
 
-  /** As many as a majority can do without: what is on no other disk must not be lost. */
+  /** Corrupts at most a minority, so that committed entries survive on another disk. */
   private damage(nodeId: NodeId): void {
     const { prng, cluster } = this;
     const voters = [...cluster.members.values()].filter((member) => cluster.isVoter(member.nodeId));

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { defaultRaftConfig } from '../../src/raft/config.js';
 import { Raft } from '../../src/raft/raft.js';
 
-test('an answer to an earlier process of this node confirms nothing that waits now', () => {
+test('a response to an earlier process of this node confirms no pending read', () => {
   const hardState = { currentTerm: 3, votedFor: undefined, commitIndex: 0 };
   const log = { baseIndex: 0, baseTerm: 0, lastIndex: 0, termRuns: [], recentEntries: [] };
   const follower = new Raft({

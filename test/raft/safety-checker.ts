@@ -1,7 +1,6 @@
-// What must hold between members, checked after every step by someone who sees all of them: Figure 3.2
-// (Election Safety, Log Matching, Leader Completeness, State Machine Safety), that promises are on disk when
-// they leave, and that no read is answered from before a write that was known to be committed when it was
-// asked.
+// Checks the cluster-wide safety properties after every step: those of Figure 3.2 (Election Safety, Log
+// Matching, Leader Completeness, State Machine Safety), that votes and acknowledgements are durable when
+// sent, and that no read misses a write committed before it began.
 
 import { expect } from 'vitest';
 import type { Message } from '../../src/raft/messages.js';
@@ -10,7 +9,7 @@ import type { LogEntry, LogIndex, NodeId, Term } from '../../src/raft/types.js';
 import type { VirtualDisk } from './virtual-disk.js';
 
 export class SafetyChecker {
-  /** A disk forgot what it promised: nothing can be demanded. */
+  /** Disables the checks, because a disk has lost synced data. */
   isBlind = false;
   private readonly leaders = new Map<Term, NodeId>();
   /**
@@ -18,7 +17,7 @@ export class SafetyChecker {
    */
   private readonly entries = new Map<string, { previousTerm: Term; payload: string }>();
   private readonly committedTerms: Term[] = [0];
-  /** The term of whoever first knew it: that of the leader that committed it. */
+  /** The term in which each entry was committed. */
   private readonly committedIn: Term[] = [0];
   private readonly committedPayloads: (string | undefined)[] = [''];
   private readonly votes = new Map<string, NodeId>();
@@ -48,7 +47,7 @@ export class SafetyChecker {
     this.noteBase(raft);
     for (let index = raft.baseIndex + 1; index <= this.committedIndex; index++) {
       if (raft.termAt(index) === this.committedTerms[index]) continue;
-      // Who wins late, with votes from before, may lack what leaders of later terms have committed.
+      // A leader elected by delayed votes may lack entries committed in later terms.
       if ((this.committedIn[index] as Term) > raft.currentTerm) continue;
       this.fail(
         `Leader Completeness: ${raft.nodeId} leads term ${raft.currentTerm} without committed entry ${index}`,
@@ -63,7 +62,7 @@ export class SafetyChecker {
     this.fail(`the log of ${nodeId} begins after ${baseIndex}/${baseTerm}, which was never committed`);
   }
 
-  /** What a leader believes of the others is on their disks, but on those that are in a later term. */
+  /** Checks that each matchIndex is durable on that follower, unless the follower is in a later term. */
   noteMatches(raft: Raft, diskOf: (nodeId: NodeId) => VirtualDisk | undefined): void {
     for (const { peer, matchIndex } of raft.progress()) {
       const disk = diskOf(peer);
@@ -110,7 +109,7 @@ export class SafetyChecker {
     }
   }
 
-  /** A message leaves: what it promises is in the durable image. */
+  /** Checks that the state that a message depends on is durable when it is sent. */
   noteSent(message: Message, disk: VirtualDisk): void {
     const { hardState, lastIndex } = disk;
     if (message.kind === 'requestVote') this.noteVote(message.from, message.term, message.from, disk);
@@ -143,7 +142,7 @@ export class SafetyChecker {
     this.readFloors.delete(`${nodeId} ${requestId}`);
   }
 
-  /** While a leader has its lease nobody leads a later term. */
+  /** Checks that no later term has a leader while a lease holds. */
   noteLeases(running: readonly Raft[], nowMs: number): void {
     const leaders = running.filter(({ role }) => role === 'leader');
     for (const holder of leaders) {

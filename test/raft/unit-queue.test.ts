@@ -1,10 +1,10 @@
-// What is known of the disk from when units were given to it and became durable.
+// Disk timing as derived from the queue of WAL writes.
 
 import { describe, expect, test } from 'vitest';
 import { UnitQueue } from '../../src/raft/unit-queue.js';
 
 describe('the disk', () => {
-  test('has one unit at a time: what waits behind another one is not with it yet', () => {
+  test('is not busy with a write that is queued after another', () => {
     const units = new UnitQueue(1);
     expect(units.underWaySinceMs).toBe(Infinity);
     const first = units.put(1, 1, 1_000);
@@ -17,7 +17,7 @@ describe('the disk', () => {
     expect(units.slowestSync.recentMs(4_500)).toBe(3_000);
   });
 
-  test('does not have a unit yet that waits for what the log writes for itself', () => {
+  test('is not busy with a write that is queued after an internal WAL write', () => {
     const units = new UnitQueue(1);
     const unit = units.put(1, 1, 1_000);
     units.noteOwnWrite(3_500);
@@ -26,7 +26,7 @@ describe('the disk', () => {
     expect(units.slowestSync.recentMs(6_100)).toBe(2_600);
   });
 
-  test('is as slow as the slowest of its last seconds, and no longer', () => {
+  test('reports its slowest write of the last few seconds, and then forgets it', () => {
     const units = new UnitQueue(1);
     units.complete(units.put(1, 1, 10_000), 12_000);
     expect(units.slowestSync.recentMs(16_000)).toBe(2_000);

@@ -1,6 +1,5 @@
-// Members on virtual disks and a virtual network, in one process, for the tests of the core. Nothing happens
-// by itself: a test says what is delivered, what becomes durable and how time passes. Every step is checked
-// against the invariants of one member and of all.
+// Raft members on virtual disks and a virtual network, for the tests of the core. The test controls message
+// delivery, durability and time. Every step is checked against the member and cluster invariants.
 
 import type { RaftConfig } from '../../src/raft/config.js';
 import { defaultRaftConfig } from '../../src/raft/config.js';
@@ -25,7 +24,7 @@ export interface VirtualSnapshot {
   readonly applied: readonly LogEntry[];
 }
 
-/** What `sendSnapshots` asked for and was not answered by `snapshotEnded` yet. */
+/** A transfer requested by `sendSnapshots` that has no `snapshotEnded` yet. */
 export interface VirtualSending {
   readonly from: Raft;
   readonly to: NodeId;
@@ -42,12 +41,12 @@ export interface VirtualMember {
   /** Handed out, not applied. */
   toApply: LogEntry[];
   toRead: ReadEntriesRequest[];
-  /** ReadIndex answers: requestId → readIndex, or 'failed'. */
+  /** ReadIndex results: requestId → readIndex, or 'failed'. */
   readonly reads: Map<number, LogIndex | 'failed'>;
   lastOutput: Output | undefined;
   /** Its log may have lost what it acknowledged: on disk, so that a restart does not forget it. */
   isCatchingUp: boolean;
-  /** The log was lost: who has answered its hello, with the currentTerm or because it recovers too. */
+  /** After a lost log: the peers that responded to its hello, with their currentTerm or as recovering too. */
   recovering: Map<NodeId, Term | 'recovering'> | undefined;
   /** The ReadIndex that it must have applied to vote again. */
   catchUpRead: number | undefined;
@@ -58,9 +57,9 @@ export interface ClusterOptions {
   readonly learners?: readonly NodeId[];
   readonly config?: Partial<RaftConfig>;
   readonly seed?: number;
-  /** Units wait for `persist` instead of being durable at once. */
+  /** WAL writes wait for `persist` instead of being durable immediately. */
   readonly slowDisks?: boolean;
-  /** Leaders may answer reads by a lease. */
+  /** Enables leader leases. */
   readonly leaderLease?: boolean;
   /** How many payloads recovery keeps in memory. Default all. */
   readonly recentMax?: number;
@@ -90,9 +89,9 @@ export class VirtualCluster {
   passes: (message: Message) => boolean = () => true;
   onStep: (member: VirtualMember, input: VirtualInput, output: Output) => void = () => {};
   slowDisks: boolean;
-  /** A disk may have forgotten what it promised. Otherwise no step may say that two histories meet. */
+  /** Allows divergence reports, for tests in which a disk loses synced data. */
   mayContradict = false;
-  /** Sendings wait for the test instead of being done when all comes to rest. */
+  /** Snapshot transfers wait for the test instead of completing in `stabilize`. */
   slowSendings = false;
   sendings: VirtualSending[] = [];
   private readonly configuration: Configuration;
@@ -121,7 +120,7 @@ export class VirtualCluster {
     this.restart(nodeId);
   }
 
-  /** The leader is asked for another configuration; it comes to a joint one's end by itself. */
+  /** Proposes a configuration. The leader completes a joint one by itself. */
   change(nodeId: NodeId, configuration: Configuration): Output {
     const payload = encodeConfiguration(configuration);
     return this.step(nodeId, { kind: 'propose', proposals: [{ kind: 'configuration', payload }] });
@@ -165,7 +164,7 @@ export class VirtualCluster {
     return output;
   }
 
-  /** The oldest unit under way becomes durable. False when there is none. */
+  /** Makes the oldest pending WAL write durable. Returns false if there is none. */
   persist(nodeId: NodeId): boolean {
     const member = this.member(nodeId);
     const unit = member.disk.complete();
@@ -187,7 +186,7 @@ export class VirtualCluster {
     return true;
   }
 
-  /** The disk answers the oldest `readEntries`. */
+  /** Completes the oldest `readEntries`. */
   answerRead(nodeId: NodeId): boolean {
     const member = this.member(nodeId);
     const request = member.toRead.shift();
@@ -220,7 +219,7 @@ export class VirtualCluster {
     throw new Error('the cluster does not come to rest');
   }
 
-  /** Time passes for all; whose deadline passes is told. Stable at every moment. */
+  /** Advances time for all members, firing their timeouts and stabilizing after each. */
   pass(milliseconds: number): void {
     const end = this.now + milliseconds;
     this.stabilize();
@@ -236,7 +235,7 @@ export class VirtualCluster {
     this.now = end;
   }
 
-  /** Time passes until this member's deadline, and only this one is told. */
+  /** Advances time to this member's deadline, and fires only its timeout. */
   timeout(nodeId: NodeId): Output {
     this.now = Math.max(this.now, this.raft(nodeId).deadlineMs);
     return this.step(nodeId, { kind: 'timeout' });
@@ -257,7 +256,7 @@ export class VirtualCluster {
   crash(nodeId: NodeId): void {
     const member = this.member(nodeId);
     this.halt(member);
-    // Answers to a process that is gone: the links between two processes end with either.
+    // Drop the responses to the crashed process, because its links end with it.
     this.network = this.network.filter(
       (message) => message.to !== nodeId || message.kind !== 'readIndexResult',
     );
@@ -301,8 +300,8 @@ export class VirtualCluster {
   }
 
   /**
-   * A whole snapshot has arrived. `kept`: the log holds its last entry, or more is committed; `installed`:
-   * log and state were replaced, in the same process, with its links; `undefined`: nobody is there.
+   * Delivers a snapshot. Returns `kept` if the member does not need it, `installed` if it replaced the log
+   * and state, and `undefined` if the member is down.
    */
   receiveSnapshot(nodeId: NodeId, snapshot: VirtualSnapshot): 'kept' | 'installed' | undefined {
     const member = this.member(nodeId);
@@ -331,7 +330,7 @@ export class VirtualCluster {
     return result ?? 'lost';
   }
 
-  /** The disk is damaged: the log is lost, and the store with it or not. The process ends, and its links. */
+  /** Simulates corruption: the log and optionally the store are lost, and the process and its links end. */
   damage(nodeId: NodeId, options: { keepsStore: boolean }): void {
     const member = this.member(nodeId);
     this.crash(nodeId);
@@ -341,7 +340,7 @@ export class VirtualCluster {
     member.recovering = new Map();
   }
 
-  /** The recovering member opens its link to `peer`, which answers and learns what has happened. */
+  /** Connects a recovering member to `peer`, which responds and learns of the loss. */
   hello(nodeId: NodeId, peer: NodeId): void {
     const { recovering } = this.member(nodeId);
     const other = this.member(peer);
@@ -351,7 +350,7 @@ export class VirtualCluster {
     if (other.raft !== undefined) this.step(peer, { kind: 'peerReset', peer: nodeId });
   }
 
-  /** Takes part again once all others have answered, most of them with a term. */
+  /** Rejoins once all other members have responded, a majority of them with a term. */
   recover(nodeId: NodeId): boolean {
     const member = this.member(nodeId);
     const { recovering } = member;
@@ -371,7 +370,7 @@ export class VirtualCluster {
     return true;
   }
 
-  /** A member that catches up asks how far it must come, and votes again once it has come there. */
+  /** Requests a ReadIndex for a member that is catching up, and lets it vote once that index is applied. */
   catchUp(nodeId: NodeId, requestId: number): boolean {
     const member = this.member(nodeId);
     if (member.raft === undefined || !member.isCatchingUp) return false;
@@ -391,7 +390,7 @@ export class VirtualCluster {
     return this.configuration.voters.includes(nodeId);
   }
 
-  /** The core ends; what it was about to do is not done. */
+  /** Stops the core and discards its pending work. */
   private halt(member: VirtualMember): void {
     this.sendings = this.sendings.filter(({ from }) => from !== member.raft);
     member.raft = undefined;

@@ -1,6 +1,5 @@
-// One member's disk in memory: the durable image, and the units that were given to it and are still under
-// way. A crash keeps the image and loses the rest. Messages that wait for a unit are kept with it, as the
-// loop does.
+// One member's in-memory disk: the durable image and the pending WAL writes. A crash keeps only the image.
+// Messages that wait for a write are stored with it, as in the real loop.
 
 import type { Message } from '../../src/raft/messages.js';
 import type { Output, Persist, ReadEntriesRequest } from '../../src/raft/io.js';
@@ -58,7 +57,7 @@ export class VirtualDisk {
     return [];
   }
 
-  /** The oldest unit becomes durable. */
+  /** Makes the oldest pending write durable. */
   complete(): DurableUnit | undefined {
     const unit = this.units.shift();
     if (unit === undefined) return undefined;
@@ -103,7 +102,7 @@ export class VirtualDisk {
     this.baseTerm = term;
   }
 
-  /** A new log takes the place of the old one, with everything under way. It holds no entries. */
+  /** Replaces the log and all pending writes with an empty log. */
   replace({ hardState, log }: RecoveredState): void {
     this.units = [];
     this.hardState = hardState;

@@ -1,5 +1,4 @@
-// Who gets a place at a node's address, and who goes: the deciding part alone, against a plain model of it,
-// and with real sockets.
+// Admission control: the decision logic alone, against a simple model, and with real sockets.
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -14,8 +13,8 @@ const limits: DoorLimits = { strangersMax: 3, clientsMax: 4, addressClientsMax: 
 const from = (address: string, isLocal = false): Origin => ({ address, isLocal });
 const here = from('127.0.0.1', true);
 
-describe('a stranger', () => {
-  it('that was silent longest goes when one more comes', () => {
+describe('an unauthenticated connection', () => {
+  it('is evicted for a new one if it has been idle longest', () => {
     const doors = new Doors<string>(limits);
     for (const name of ['a', 'b', 'c']) expect(doors.arrive(name, here)).toBeUndefined();
     doors.touch('a');
@@ -24,7 +23,7 @@ describe('a stranger', () => {
     expect(doors.arrive('f', here)).toBe('a');
   });
 
-  it('goes before those of addresses that have fewer', () => {
+  it('is evicted before those from addresses with fewer connections', () => {
     const doors = new Doors<string>(limits);
     doors.arrive('only one', from('10.0.0.1'));
     doors.arrive('x1', from('10.0.0.2'));
@@ -34,7 +33,7 @@ describe('a stranger', () => {
     expect(doors.arrive('other', from('10.0.0.3'))).toBe('x3');
   });
 
-  it('takes no place of a client or a member, and they none of each other', () => {
+  it('cannot take a client or member slot, and those pools are separate too', () => {
     const doors = new Doors<string>(limits);
     const admit = (name: string, kind: 'client' | 'member'): unknown => {
       doors.arrive(name, here);
@@ -47,12 +46,12 @@ describe('a stranger', () => {
     expect([doors.count('client'), doors.count('member'), doors.strangerCount]).toEqual([4, 2, 1]);
     for (let i = 0; i < 20; i++) doors.arrive(`s${i}`, here);
     expect([doors.count('client'), doors.count('member'), doors.strangerCount]).toEqual([4, 2, 3]);
-    // A link too many in the name of members stays among those who may go.
+    // A member link above the limit stays evictable.
     expect(admit('m3', 'member')).toBeUndefined();
     expect([doors.count('member'), doors.strangerCount]).toEqual([2, 3]);
   });
 
-  it('of one address takes no more than its share of the clients, but for this machine', () => {
+  it('is not admitted above the per-address client limit, except from loopback', () => {
     const doors = new Doors<string>(limits);
     const admit = (name: string, origin: Origin): unknown => {
       doors.arrive(name, origin);
@@ -68,7 +67,7 @@ describe('a stranger', () => {
     expect(doors.admit('c', 'client')).toBeUndefined();
   });
 
-  it('is what a connection is that is being closed', () => {
+  it('is what a closing connection counts as', () => {
     const doors = new Doors<string>(limits);
     doors.arrive('client', here);
     doors.admit('client', 'client');
@@ -81,14 +80,14 @@ describe('a stranger', () => {
   });
 });
 
-describe('whatever comes and goes', () => {
+describe('under random arrivals and departures', () => {
   const step = fc.record({
     what: fc.constantFrom('arrive', 'touch', 'client', 'member', 'release', 'leave', 'shed'),
     id: fc.nat(12),
     address: fc.constantFrom('127.0.0.1', '10.0.0.1', '10.0.0.2'),
   });
 
-  it('no bound is passed, and whoever must go is told once', () => {
+  it('no limit is exceeded, and each eviction is reported once', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const doors = new Doors<number>(limits);
@@ -149,9 +148,9 @@ describe('an address', () => {
   });
 });
 
-describe('at real sockets', () => {
-  it('silent ones give way to whoever says who it is', async () => {
-    // None is closed because its time is over.
+describe('with real sockets', () => {
+  it('idle connections are evicted for ones that authenticate', async () => {
+    // No connection times out during the test.
     const node = await startNode({
       limits: { strangersMax: 4, clientsMax: 3, httpTimeoutMs: 2 * patienceMs },
     });
@@ -169,7 +168,7 @@ describe('at real sockets', () => {
     await until(() => node.handler.received(link).length === 1, 'the message');
   });
 
-  it('a client beyond the limit is told so, until one is closed', async () => {
+  it('a client above the limit gets an error until another one closes', async () => {
     const node = await startNode({ limits: { clientsMax: 1 } });
     const first = await openClient(node.address);
     await openClient(node.address);
@@ -183,7 +182,7 @@ describe('at real sockets', () => {
     await until(() => node.network.admit(two) === undefined, 'the place');
   });
 
-  it('one that this node closes gives up its place at once, however long the other side takes', async () => {
+  it('a connection closed by this node frees its slot without waiting for the remote side', async () => {
     const node = await startNode({ limits: { clientsMax: 1, strangersMax: 2 } });
     const first = await openSocket(node.port);
     first.socket.write(

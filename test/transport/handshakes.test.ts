@@ -1,4 +1,4 @@
-// Whose handshake begins next, when there are more than can be begun.
+// The order of TLS handshakes under overload.
 
 import type { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -6,7 +6,7 @@ import { Handshakes } from '../../src/transport/handshakes.js';
 
 afterEach(() => vi.unstubAllGlobals().useRealTimers());
 
-/** Somebody who says nothing is never through, and counts until he is closed. */
+/** A silent connection never finishes its handshake, and counts until it closes. */
 function crowd(): { begun: Socket[]; handshakes: Handshakes; from: (address: string) => Socket } {
   vi.useFakeTimers();
   const begun: Socket[] = [];
@@ -18,7 +18,7 @@ function crowd(): { begun: Socket[]; handshakes: Handshakes; from: (address: str
   return { begun, handshakes, from: (remoteAddress) => ({ remoteAddress }) as Socket };
 }
 
-test('one address that comes faster than handshakes begin keeps no other one out', () => {
+test('a flood from one address does not starve other addresses', () => {
   const { begun, handshakes, from } = crowd();
   const silent: Socket[] = [];
   const come = (): void => {
@@ -31,7 +31,7 @@ test('one address that comes faster than handshakes begin keeps no other one out
   handshakes.arrive(guest);
   come();
   handshakes.arrive(member);
-  // Two of the crowd come while one handshake begins.
+  // Two flood connections arrive per handshake.
   for (let i = 0; i < 100; i++) {
     come();
     come();
@@ -39,7 +39,7 @@ test('one address that comes faster than handshakes begin keeps no other one out
   }
   expect(begun.indexOf(member)).toBe(1);
   expect(begun.indexOf(guest)).toBe(2);
-  // Of one address the newest one.
+  // Within one address, the newest goes first.
   expect(silent.indexOf(begun[3] as Socket)).toBeGreaterThan(100);
   for (const socket of silent) handshakes.end(socket);
   const [early, late] = [from('10.0.0.1'), from('10.0.0.1')];
@@ -48,7 +48,7 @@ test('one address that comes faster than handshakes begin keeps no other one out
   expect(begun.slice(-2)).toContain(early);
 });
 
-test('a stranger at the address of a member keeps nobody else out', () => {
+test('a flood from the address of a member does not starve others', () => {
   const { begun, handshakes, from } = crowd();
   for (let i = 0; i < 100; i++) handshakes.arrive(from('10.0.0.9'));
   const guests = [from('10.0.0.2'), from('10.0.0.3')];
@@ -57,12 +57,12 @@ test('a stranger at the address of a member keeps nobody else out', () => {
   expect(begun.map((socket) => guests.includes(socket))).toEqual([false, true, false, true, false]);
 });
 
-test('connections that arrive are accepted before the next handshake, but cannot put it off for ever', () => {
+test('new connections are accepted before the next handshake, but cannot delay it forever', () => {
   const { begun, handshakes, from } = crowd();
   const all: Socket[] = [];
   const due: (() => void)[] = [];
   vi.stubGlobal('setImmediate', (run: () => void) => due.push(run));
-  // One in each turn of the loop, as Node accepts them.
+  // One per event-loop tick, as Node accepts them.
   while (begun.length < 2 && all.length < 100) {
     const socket = from('10.0.0.1');
     all.push(socket);

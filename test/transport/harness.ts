@@ -1,5 +1,5 @@
-// Real networks on loopback with free ports, and a handler that records what it hears and checks that it
-// hears it in the promised way.
+// Real networks on free loopback ports, and a handler that records its events and checks the `NetworkHandler`
+// contract.
 
 import { connect, type Socket } from 'node:net';
 import { expect } from 'vitest';
@@ -19,7 +19,7 @@ export class Recorder implements NetworkHandler {
   readonly closed: LinkId[] = [];
   readonly drained: LinkId[] = [];
   readonly messages = new Map<LinkId, string[]>();
-  /** Links closed by the node itself: nothing may be heard of them any more. */
+  /** Links closed by the node itself, for which no further event is allowed. */
   readonly closedByUs = new Set<LinkId>();
   readonly violations: string[] = [];
   /** Called for each message, after it was recorded. */

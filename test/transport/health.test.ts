@@ -1,4 +1,4 @@
-// The address for health checks, which anybody may reach: whoever does must not keep the probes out.
+// The health listener is unauthenticated, so other connections must not be able to block probes.
 
 import { createServer, request } from 'node:http';
 import { afterEach, expect, test } from 'vitest';
@@ -11,7 +11,7 @@ import { openSocket, stopAll, type RawSocket } from './harness.js';
 
 afterEach(stopAll);
 
-test('probes are answered, however many others stand there and say nothing', async () => {
+test('probes get a response despite any number of idle connections', async () => {
   const [port = 0] = await freePorts(1);
   const page = { GET: () => ({ status: 200, contentType: 'text/plain', body: 'ok' }) };
   const listener = await HealthListener.open({
@@ -35,7 +35,7 @@ test('probes are answered, however many others stand there and say nothing', asy
   await listener.close();
 });
 
-test('a server that cannot accept tells of it each time, and goes on', async () => {
+test('a server reports each accept error and keeps running', async () => {
   const told: TransportEvent['kind'][] = [];
   const server = createServer();
   await listenOn(server, { host: '127.0.0.1', port: 0, report: ({ kind }) => void told.push(kind) });

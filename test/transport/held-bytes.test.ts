@@ -1,5 +1,5 @@
-// What connections hold in memory together: those that hold most go, and nobody else notices. And a link that
-// is paused: what its other side sends waits there.
+// The shared buffer budget closes only the largest consumers, and a paused link applies backpressure to its
+// sender.
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { cutOf } from '../../src/transport/held-bytes.js';
@@ -10,24 +10,24 @@ const mebibyte = 1_048_576;
 
 afterEach(stopAll);
 
-describe('a bound for all', () => {
+describe('the shared buffer budget', () => {
   const holders = (...bytes: number[]) => bytes.map((heldBytes) => ({ heldBytes }));
 
-  it('closes nobody while it is kept', () => {
+  it('closes nothing while usage is within it', () => {
     expect(cutOf(holders(50, 0, 50), 100)).toBeUndefined();
   });
 
-  it('closes those that hold most, and leaves some room', () => {
+  it('closes the largest consumers and leaves headroom', () => {
     const all = holders(10, 60, 0, 40);
     expect(cutOf(all, 100)).toEqual({ heldBytes: 110, holders: [all[1]] });
     expect(cutOf(holders(30, 30, 30, 30), 100)?.holders).toHaveLength(2);
   });
 });
 
-describe('connections that hold much together', () => {
+describe('connections that exceed the shared budget', () => {
   const limits = { bufferedBytesMax: 8 * mebibyte, pingIntervalMs: 320, deadAfterMs: 600_000 };
 
-  it('because they do not read are closed, and others stay', async () => {
+  it('by not reading are closed, and others stay open', async () => {
     const node = await startNode({ limits });
     const good = await openClient(node.address);
     const slow: RawClient[] = [];
@@ -49,7 +49,7 @@ describe('connections that hold much together', () => {
     await until(() => good.received.length === 1, 'the answer to the good client');
   });
 
-  it('because their messages never end are closed, and others stay', async () => {
+  it('with unfinished messages are closed, and others stay open', async () => {
     const node = await startNode({ limits });
     const good = await openClient(node.address);
     const [goodLink = 0] = node.handler.links('client');
@@ -65,14 +65,14 @@ describe('connections that hold much together', () => {
 });
 
 describe('a link that is paused', () => {
-  it('takes nothing more, is not taken for dead, and goes on in order', async () => {
+  it('delivers nothing, is not considered dead, and resumes in order', async () => {
     const node = await startNode({ limits: { pingIntervalMs: 32, deadAfterMs: 64 } });
     const client = await openClient(node.address);
     const [link = 0] = node.handler.links('client');
     node.network.pause(link, mebibyte);
     const count = 200;
     for (let at = 0; at < count; at++) client.webSocket.send(Buffer.alloc(100_000, `${at} `));
-    // Others are heard meanwhile, and the sender cannot get rid of it.
+    // Other links keep working meanwhile, and the sender's buffer does not drain.
     const other = await openClient(node.address);
     const [, otherLink = 0] = node.handler.links('client');
     for (let round = 0; round < 20; round++) {

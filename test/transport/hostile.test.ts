@@ -1,4 +1,4 @@
-// What strangers and faults do to the node's address: each costs its own connection and nothing else.
+// Malformed input and faults on the node's listener affect only their own connection.
 
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { createHash } from 'node:crypto';
@@ -74,7 +74,7 @@ describe('a message', () => {
     await checkGood();
   });
 
-  it('that a dialed peer sends too large ends that link, and it is dialed again', async () => {
+  it('that is too large ends an outbound link, which is then redialed', async () => {
     const a = await startNode();
     const fake = await fakeServer((socket) => {
       // A binary frame of 5 MiB, unmasked as from a server.
@@ -86,8 +86,8 @@ describe('a message', () => {
   });
 });
 
-describe('bytes that are no protocol', () => {
-  it('instead of HTTP cost their connection', async () => {
+describe('invalid bytes', () => {
+  it('instead of HTTP close their connection', async () => {
     const { node, checkGood } = await nodeWithGoodClient();
     for (const garbage of ['\x00\xff\x00\xff\r\n\r\n', 'GET\r\n\r\n', 'x'.repeat(100_000)]) {
       const raw = await openSocket(node.port);
@@ -97,7 +97,7 @@ describe('bytes that are no protocol', () => {
     await checkGood();
   });
 
-  it('instead of WebSocket frames cost their link, which is reported once', async () => {
+  it('instead of WebSocket frames close their link, which is reported once', async () => {
     const { node, checkGood } = await nodeWithGoodClient();
     const frames = [
       [0x82, 0x01, 0x00], // not masked
@@ -134,7 +134,7 @@ describe('bytes that are no protocol', () => {
 });
 
 describe('an upgrade', () => {
-  it('leads to /raft and /client only, and not from a page', async () => {
+  it('is allowed only on /raft and /client, and not from a web page', async () => {
     const node = await startNode();
     expect(await refusedUpgrade(node.address, '/')).toBe(404);
     expect(await refusedUpgrade(node.address, '/clientele')).toBe(404);
@@ -145,7 +145,7 @@ describe('an upgrade', () => {
     expect(node.handler.opened.map(({ how }) => how)).toEqual(['client', 'peer']);
   });
 
-  it('that is refused behind an answer that nobody reads does not keep the node from stopping', async () => {
+  it('that is rejected after an unread response does not block shutdown', async () => {
     const page = { GET: () => ({ status: 200, contentType: 'text/plain', body: 'x'.repeat(20_000_000) }) };
     const node = await startNode({ routes: { '/large': page } });
     const raw = await openSocket(node.port);
@@ -154,7 +154,7 @@ describe('an upgrade', () => {
     await begun;
     raw.socket.pause();
     raw.socket.write(upgradeRequest('/nowhere'));
-    // The request has arrived when another one has been answered.
+    // Once another request gets a response, the first has arrived too.
     expect(await refusedUpgrade(node.address, '/')).toBe(404);
     await node.network.stop();
     expect(node.network.strangers).toBe(0);
@@ -170,7 +170,7 @@ describe('an upgrade', () => {
 describe('a silent connection', () => {
   const limits = { pingIntervalMs: 40, deadAfterMs: 120, closeTimeoutMs: 100 };
 
-  it('is closed, while one that answers pings stays', async () => {
+  it('is closed, while one that responds to pings stays open', async () => {
     const node = await startNode({ limits });
     const alive = await openClient(node.address);
     const [aliveLink = 0] = node.handler.links('client');
@@ -213,20 +213,20 @@ describe('a silent connection', () => {
     expect(node.handler.closed).toEqual([]);
   });
 
-  it('is none that takes long to carry what is sent: its other end says that it arrives', async () => {
+  it('is not assumed while a slow link delivers data, because the receiver sends pongs', async () => {
     const [a, b] = [await startNode({ limits }), await startNode({ limits })];
     a.network.dial('b', await slowWayTo(b.port));
     await until(() => a.handler.links('dialed').length === 1, 'the link');
     const [link = 0] = a.handler.links('dialed');
     const message = Buffer.alloc(1_048_576, 'm');
-    // A ping comes to its turn after all of it.
+    // A ping would be queued after all this data.
     for (let sent = 0; sent < 15; sent++) expect(a.network.send(link, message)).toBe(true);
     const arrived = (): number => b.handler.received(b.handler.links('peer')[0] ?? 0).length;
     await until(() => arrived() === 15 || a.handler.closed.length > 0, 'all that was sent');
     expect(a.handler.closed).toEqual([]);
   });
 
-  it('is not what the node takes for one after it was itself held up', async () => {
+  it('is not assumed after the node itself was paused', async () => {
     const node = await startNode({ limits });
     const client = await openClient(node.address);
     await aWhile(60);
@@ -240,7 +240,7 @@ describe('a silent connection', () => {
   });
 });
 
-/** What is sent to that address arrives at the port 64 KiB at a time; what comes back is not held up. */
+/** A proxy to the port that forwards 64 KiB at a time, without delaying responses. */
 async function slowWayTo(port: number): Promise<string> {
   const server = createServer((near) => {
     const far = connect({ host: '127.0.0.1', port });

@@ -1,5 +1,5 @@
-// Plain HTTP on the node's address: every request gets its handler or is told what is wrong with it, and none
-// holds more of the node than its bounds.
+// Plain HTTP on the node's address: every request reaches its handler or gets an error response, within
+// bounded resources.
 
 import { afterEach, describe, expect, it } from 'vitest';
 import type { HttpAnswer, HttpRequest, HttpRoutes } from '../../src/transport/http.js';
@@ -10,7 +10,7 @@ afterEach(stopAll);
 
 const text = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body });
 
-/** Routes that keep what they were asked. */
+/** Routes that record their requests. */
 function echo(): { readonly seen: HttpRequest[]; readonly routes: HttpRoutes } {
   const seen: HttpRequest[] = [];
   const handler = (request: HttpRequest): HttpAnswer => {
@@ -66,7 +66,7 @@ describe('a request', () => {
     expect((await ask('/later')).status).toBe(503);
   });
 
-  it('for the head is one for the page, answered without its body', async () => {
+  it('with HEAD is served like GET, without the body', async () => {
     const { seen, ask } = await start();
     const { status, headers, body } = await ask('/read', { method: 'HEAD' });
     expect([status, headers.get('content-length'), body]).toEqual([200, '4', '']);
@@ -74,7 +74,7 @@ describe('a request', () => {
     expect((await ask('/write', { method: 'HEAD' })).status).toBe(405);
   });
 
-  it('for a page that is not there hears what is there', async () => {
+  it('for an unknown path gets the list of paths', async () => {
     const { ask } = await start();
     const { status, body } = await ask(`/nothing${'x'.repeat(1_000)}`);
     expect(status).toBe(404);
@@ -84,7 +84,7 @@ describe('a request', () => {
     }
   });
 
-  it('with a method that the page does not have hears which ones it has', async () => {
+  it('with an unsupported method gets the list of allowed methods', async () => {
     const { seen, ask } = await start();
     const found = await ask('/both', { method: 'DELETE' });
     expect([found.status, found.headers.get('allow')]).toEqual([405, 'GET, HEAD, POST']);
@@ -96,7 +96,7 @@ describe('a request', () => {
     expect(seen).toEqual([]);
   });
 
-  it('whose handler fails learns that, and not why', async () => {
+  it('whose handler fails gets an error without the cause', async () => {
     const { ask } = await start();
     for (const path of ['/throws', '/rejects']) {
       const { status, body } = await ask(path);
@@ -120,7 +120,7 @@ describe('a body', () => {
     expect(seen).toHaveLength(1);
   });
 
-  it('that is announced too long is refused before it comes', async () => {
+  it('with an excessive Content-Length is rejected before it is sent', async () => {
     const { node, seen } = await start({ limits });
     const head = 'POST /both HTTP/1.1\r\nhost: x\r\ncontent-length: 1001\r\n\r\n';
     const { text: answer, isClosed } = await raw(node.port, head);
@@ -139,7 +139,7 @@ describe('a body', () => {
     expect(seen).toEqual([]);
   });
 
-  it('of a request that breaks off reaches nobody', async () => {
+  it('of an aborted request reaches no handler', async () => {
     const { node, seen, ask } = await start({ limits });
     const head = 'POST /both HTTP/1.1\r\nhost: x\r\ncontent-length: 900\r\n\r\n';
     const { socket } = await raw(node.port, head, 'x'.repeat(500));
@@ -149,7 +149,7 @@ describe('a body', () => {
   });
 });
 
-describe('a slow one', () => {
+describe('a slow client', () => {
   const limits = { httpTimeoutMs: 100 };
 
   for (const [what, head] of [
@@ -166,7 +166,7 @@ describe('a slow one', () => {
     });
   }
 
-  it('that takes nothing of its answer is ended after its time, and gives up its place', async () => {
+  it('that does not read its response times out and frees its slot', async () => {
     const { node, ask } = await start({
       limits: { ...limits, strangersMax: 2 },
     });
@@ -181,8 +181,8 @@ describe('a slow one', () => {
   });
 });
 
-describe('requests that do not wait for their answers', () => {
-  it('get the first answer, and then their connection ends', async () => {
+describe('pipelined requests', () => {
+  it('get the first response, and then their connection closes', async () => {
     const { node, seen } = await start();
     const one = 'GET /read HTTP/1.1\r\nhost: x\r\n\r\n';
     const { isClosed, text: answer } = await raw(node.port, one.repeat(5_000));
@@ -192,7 +192,7 @@ describe('requests that do not wait for their answers', () => {
     expect(answer()).toMatch(/connection: close/i);
   });
 
-  it('cost no more than one answer, also when nobody reads it', async () => {
+  it('cost at most one response, even if it is not read', async () => {
     const { node, seen } = await start({ limits: { httpTimeoutMs: 200 } });
     const { socket, isClosed } = await raw(node.port);
     socket.pause();
@@ -202,7 +202,7 @@ describe('requests that do not wait for their answers', () => {
     await until(isClosed, 'the close');
   });
 
-  it('do not concern those who wait', async () => {
+  it('do not affect sequential clients', async () => {
     const { node, seen } = await start();
     const { socket, text: answer } = await raw(node.port);
     for (let i = 1; i <= 3; i++) {

@@ -141,7 +141,7 @@ describe('a client whose certificate has a URI', () => {
     expect(server.executed).toBeGreaterThan(0);
   });
 
-  test('is told at once that it lacks clientAuth', async () => {
+  test('fails immediately if it lacks clientAuth', async () => {
     const { pem: cert, keyPem: key } = makeNode('n1', services, { extensions: [pki.usage('server')] });
     const connecting = connect({ endpoints: ['127.0.0.1:1'], lazy: true, tls: { ...tls, cert, key } });
     await expect(connecting).rejects.toThrow(

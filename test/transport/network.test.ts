@@ -1,5 +1,5 @@
-// The network between honest nodes and clients, on real sockets: order, both directions, closing, dialing
-// again.
+// The network between well-behaved nodes and clients on real sockets: ordering, both directions, closing and
+// redialing.
 
 import { createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -72,7 +72,7 @@ describe('a link', () => {
     await until(() => a.handler.received(dialed).length === 1, 'the way back');
   });
 
-  it('closes after what was sent has left, and tells the other side why', async () => {
+  it('flushes before it closes, and sends the reason', async () => {
     const node = await startNode();
     const client = await openClient(node.address);
     const [link = 0] = node.handler.links('client');
@@ -115,7 +115,7 @@ describe('a link', () => {
     expect(node.handler.closed).toEqual([link1, link2]);
   });
 
-  it('takes no more than its limit of bytes that do not leave, and then works on', async () => {
+  it('buffers no more than its limit, and recovers afterwards', async () => {
     const node = await startNode({ limits: { clientBufferedBytesMax: 1_000_000 } });
     const slow = await openClient(node.address);
     const other = await openClient(node.address);
@@ -138,7 +138,7 @@ describe('a link', () => {
     expect(node.handler.closed).toEqual([]);
   });
 
-  it('tells when the backlog of a client has left, and nothing of a peer', async () => {
+  it('reports a drained backlog for a client, but not for a peer', async () => {
     const node = await startNode();
     const slow = await openClient(node.address);
     const peer = await openClient(node.address, '/raft');
@@ -200,8 +200,8 @@ describe('dialing', () => {
     expect(a.handler.closed).toEqual(a.handler.links('dialed').slice(0, a.handler.closed.length));
   });
 
-  it('reports a refused connection at once, each time, and finds the node when it comes', async () => {
-    // Not by giving up a try: that would take longer than anybody waits here.
+  it('reports each refused connection immediately, and connects once the node is up', async () => {
+    // The dial timeout is longer than the test, so it cannot cause the report.
     const a = await startNode({ limits: { dialTimeoutMs: 2 * patienceMs } });
     const port = await freePort();
     a.network.dial('b', `127.0.0.1:${port}`);
@@ -228,7 +228,7 @@ describe('dialing', () => {
     );
   });
 
-  it('gives up a try that is not answered', async () => {
+  it('times out an attempt that gets no response', async () => {
     const silent = createServer(() => undefined);
     servers.push(silent);
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
@@ -239,14 +239,14 @@ describe('dialing', () => {
     await until(() => a.handler.unreachable.length >= 3, 'tries that were given up');
   });
 
-  it('of an address that is none is a failure, not an exception', async () => {
+  it('an invalid address is reported as a failure, not thrown', async () => {
     const a = await startNode();
     a.network.dial('b', 'no such address:99999999');
     a.network.dial('c', '');
     await until(() => new Set(a.handler.unreachable).size === 2, 'the reports');
   });
 
-  it('ends with stopDialing, also while a link is open or a try runs', async () => {
+  it('ends with stopDialing, even with an open link or an attempt in progress', async () => {
     const [a, b] = [await startNode(), await startNode()];
     const { dialed, accepted } = await pair(a, b);
     a.handler.closedByUs.add(dialed);
@@ -283,7 +283,7 @@ describe('the address', () => {
     expect((error as Error).message).toContain('another port');
   });
 
-  it('is free after stop, which ends everything, once, without a word to the handler', async () => {
+  it('is released by stop, which closes everything once without calling the handler', async () => {
     const [a, b] = [await startNode(), await startNode()];
     await pair(a, b);
     const client = await openClient(a.address);
@@ -296,7 +296,7 @@ describe('the address', () => {
     expect(again.port).toBe(a.port);
   });
 
-  it('is given up also when a client does not answer the close', async () => {
+  it('is released even if a client ignores the closing handshake', async () => {
     const a = await startNode({ limits: { stopTimeoutMs: 50, closeTimeoutMs: 2 * patienceMs } });
     const client = await openClient(a.address);
     client.webSocket.pause();

@@ -1,7 +1,6 @@
-// Everything that anybody may send to an address of a node: random bytes, and real requests and handshakes
-// with some bytes changed, to each kind of address. None of it may end the process, stay longer than it may,
-// take memory for good, or disturb a client that works meanwhile. KVORUM_DOOR_STREAMS says how many come over
-// streams in memory to each address, by default 1,500; a fiftieth of them comes over sockets besides.
+// Fuzzes each kind of listener with random bytes and with mutated requests and handshakes. No input may crash
+// the process, outlive its timeout, leak memory or disturb a working client. KVORUM_DOOR_STREAMS sets the
+// number of in-memory streams per listener (default 1,500); a fiftieth as many use real sockets.
 
 import { request as httpRequest, type Server } from 'node:http';
 import { connect as connectTcp, type Socket } from 'node:net';
@@ -23,7 +22,7 @@ import { upgradeRequest } from './harness.js';
 const streams = Number(process.env['KVORUM_DOOR_STREAMS'] ?? 1_500);
 const sockets = Math.ceil(streams / 50);
 
-/** So that who says nothing goes while the test waits. */
+/** Short timeouts, so that idle connections are closed during the test. */
 const limits = { httpTimeoutMs: 500, pingIntervalMs: 200, deadAfterMs: 600, closeTimeoutMs: 200 };
 const nothing = (): void => undefined;
 const page = { GET: () => ({ status: 200, contentType: 'text/plain', body: 'ok' }) };
@@ -37,7 +36,7 @@ afterEach(async () => {
 const authority = authorityOf();
 const orders = issued(authority, 'user/orders');
 
-/** The accepted end of a connection in memory. What is written to it is read by nobody, and at once. */
+/** The accepted end of an in-memory connection. Writes to it are discarded immediately. */
 class MemorySocket extends Duplex {
   readonly remoteAddress: string;
   readonly remotePort: number;
@@ -80,7 +79,7 @@ class MemorySocket extends Duplex {
   }
 }
 
-/** What a client of TLS begins with. */
+/** A TLS ClientHello. */
 async function helloOf(options: object): Promise<Buffer> {
   const below = new MemorySocket(0);
   const socket = connectTls({ socket: below, ...orders, ...options });
@@ -111,7 +110,7 @@ async function samples(): Promise<Buffer[]> {
   ];
 }
 
-/** What one stranger sends. */
+/** The bytes that one fuzzed connection sends. */
 function hostileBytes(random: Prng, known: readonly Buffer[]): Buffer {
   const noise = (max: number): Buffer =>
     Buffer.from(Array.from({ length: random.integer(0, max) }, () => random.integer(0, 255)));
@@ -136,9 +135,9 @@ function hostileBytes(random: Prng, known: readonly Buffer[]): Buffer {
 interface Door {
   readonly port: number;
   readonly server: Server;
-  /** Connections that are not known to be anybody's. */
+  /** The number of unauthenticated connections. */
   readonly strangers: () => number;
-  /** A client asks something, and has the answer. */
+  /** Makes one client request and waits for its response. */
   readonly work: () => Promise<void>;
 }
 
@@ -174,7 +173,7 @@ async function openNode(isSecure: boolean): Promise<Door> {
   return {
     port,
     server,
-    // The client is one: nobody has said that it is admitted.
+    // The working client counts too, because this test never admits it.
     strangers: () => network.strangers - 1,
     work: async () => {
       const text = `${++sent}`;
@@ -219,9 +218,9 @@ test.each<[string, () => Promise<Door>]>([
   ['without TLS', () => openNode(false)],
   ['with TLS', () => openNode(true)],
   ['for health checks', openHealth],
-])('an address %s outlives what anybody sends', async (_which, open) => {
+])('a listener %s survives arbitrary input', async (_which, open) => {
   const [door, known, random] = [await open(), await samples(), new Prng(16)];
-  // Who has had an answer may ask again for so long.
+  // How long a connection may idle between requests.
   door.server.keepAliveTimeout = limits.httpTimeoutMs;
   let here = 0;
   const send = (socket: Duplex, give: (bytes: Buffer) => void, end: () => void): void => {

@@ -1,5 +1,5 @@
-// Who is let in at a node's address and to whom a node speaks, on real sockets with certificates of every
-// wrong kind.
+// Which inbound and outbound TLS connections a node accepts, on real sockets and with every kind of invalid
+// certificate.
 
 import { generateKeyPairSync } from 'node:crypto';
 import { get } from 'node:https';
@@ -60,7 +60,7 @@ interface Raw {
   closed: boolean;
 }
 
-/** A connection that trusts whoever answers, and asks for an upgrade. */
+/** Connects without verifying the server, and requests an upgrade. */
 async function come(node: TestNode, { at, ...options }: ConnectionOptions & { at: string }): Promise<Raw> {
   const socket = connect({ port: node.port, host: '127.0.0.1', rejectUnauthorized: false, ...options });
   closers.push(() => socket.destroy());
@@ -94,7 +94,7 @@ describe('nodes with certificates', () => {
     expect(lengths).toEqual([1, 70_000, 4_000_000, 3]);
   });
 
-  test('keep no turn for somebody who has hung up while he waited for his handshake', async () => {
+  test('skip the handshake of a connection that closed while queued', async () => {
     const node = await startNode({
       tls: policyOf(n1),
       limits: { handshakesMax: 0, httpTimeoutMs: 2 * patienceMs },
@@ -125,7 +125,7 @@ describe('nodes with certificates', () => {
 
 // Elsewhere this machine has one address.
 describe.runIf(process.platform === 'linux')('a node with several addresses', () => {
-  test('takes connections to each of them from one port', async () => {
+  test('accepts connections to each of them from the same remote port', async () => {
     const node = await startNode({ tls: policyOf(n1), host: '0.0.0.0' });
     const [localPort = 0] = await freePorts(1);
     const from = { port: node.port, localAddress: '127.0.0.1', localPort };
@@ -138,7 +138,7 @@ describe.runIf(process.platform === 'linux')('a node with several addresses', ()
   });
 });
 
-describe('who comes to a node', () => {
+describe('an inbound connection', () => {
   const weak = generateKeyPairSync('rsa', { modulusLength: 1_024 }).privateKey;
   const stranger = authorityOf();
 
@@ -201,7 +201,7 @@ describe('who comes to a node', () => {
     expect(node.handler.opened).toEqual([]);
   });
 
-  test('may have no certificate where clients need none, and is judged by one that it shows', async () => {
+  test('may omit its certificate where that is optional, but one that it presents is verified', async () => {
     const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
     expect((await come(node, client)).text).toMatch(/^HTTP\/1.1 101 /);
     expect(await identityAt(node, 'client')).toBeUndefined();
@@ -235,7 +235,7 @@ describe('who comes to a node', () => {
     }
   });
 
-  // The clock of OpenSSL cannot be moved from here, so that of whoever signs is.
+  // OpenSSL's clock cannot be shifted from here, so the issuer's is.
   test.each(doors)('may be signed by a clock that is less than an hour ahead: %s', async (path, door) => {
     const node = await startNode({ tls: policyOf(n1) });
     const answerAt = async (aheadHours: number): Promise<string> => {
@@ -257,7 +257,7 @@ describe('who comes to a node', () => {
     expect(again.text).toMatch(/^HTTP\/1.1 101 /);
   });
 
-  test('is refused with a session that was resumed all the same', async () => {
+  test('is rejected if its session was resumed anyway', async () => {
     const node = await startNode({ tls: policyOf(n1) });
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
     closers.push(() => reused.mockRestore());
@@ -284,7 +284,7 @@ describe('who comes to a node', () => {
     }
   });
 
-  test('cannot begin another handshake on his connection', async () => {
+  test('cannot renegotiate', async () => {
     const node = await startNode({ tls: policyOf(n1) });
     const { socket } = await come(node, { ...client, ...orders, maxVersion: 'TLSv1.2' });
     const again = new Promise((resolve) => {
@@ -294,7 +294,7 @@ describe('who comes to a node', () => {
     expect(String(await again)).toMatch('no renegotiation');
   });
 
-  test('does not wait for those who say nothing', async () => {
+  test('is not delayed by silent connections', async () => {
     // Longer than the test may take.
     const limits = { httpTimeoutMs: 600_000, handshakesMax: 4 };
     const node = await startNode({ tls: policyOf(n1), limits });
@@ -303,7 +303,7 @@ describe('who comes to a node', () => {
     expect((await come(node, { ...client, ...orders })).text).toMatch(/^HTTP\/1.1 101 /);
   });
 
-  test('without TLS is told so, as a client and as a browser', async () => {
+  test('without TLS gets an explanation, both as a client and as a browser', async () => {
     const node = await startNode({ tls: policyOf(n1) });
     const words = /speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key/;
     const answer = await fetch(`http://${node.address}/status`);
@@ -319,7 +319,7 @@ describe('who comes to a node', () => {
     await until(() => node.network.strangers === 0, 'nobody at the door');
   });
 
-  test('is cut off when it says nothing, before the handshake and after it', async () => {
+  test('is closed if it stays silent, before or after the handshake', async () => {
     const node = await startNode({ tls: policyOf(n1), limits: { httpTimeoutMs: 300 } });
     const silent = await openClient(node.address).catch((error: Error) => error);
     expect(silent).toBeInstanceOf(Error);
@@ -334,8 +334,8 @@ describe('who comes to a node', () => {
   });
 });
 
-describe('who answers a node', () => {
-  /** Somebody at the address of n2, and all that he gets to read. */
+describe('a dialed server', () => {
+  /** A server at the address of n2 that records everything it receives. */
   async function answer(leaf: TestLeaf, options = {}): Promise<{ address: string; heard: () => number }> {
     let heard = 0;
     const protocols = { ALPNProtocols: ['kvorum-raft'] };
@@ -377,7 +377,7 @@ describe('who answers a node', () => {
     expect(node.handler.opened).toEqual([]);
   });
 
-  test('is not believed more where the environment turns checks off', async () => {
+  test('is still verified if the environment disables TLS verification', async () => {
     vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
     closers.push(() => vi.unstubAllEnvs());
     const impostor = await answer(issued(authorityOf(), 'node/n2'));
@@ -387,7 +387,7 @@ describe('who answers a node', () => {
     expect(impostor.heard()).toBe(0);
   });
 
-  test('gets no link by a session that was resumed', async () => {
+  test('gets no link through a resumed session', async () => {
     const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockImplementation(function (
       this: TLSSocket,
@@ -400,7 +400,7 @@ describe('who answers a node', () => {
     expect(a.handler.opened).toEqual([]);
   });
 
-  test('is dialed with the certificates that there are now', async () => {
+  test('is dialed with the current certificates', async () => {
     const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
     a.network.dial('n3', '127.0.0.1:1');
     a.network.renew(policyOf(issued(authority, 'node/renewed')));
@@ -408,7 +408,7 @@ describe('who answers a node', () => {
     expect(await identityAt(b, 'peer')).toMatchObject({ name: 'renewed' });
   });
 
-  test('and the right one is heard', async () => {
+  test('gets a link if it is the expected node', async () => {
     const right = await answer(n2);
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', right.address);
@@ -417,7 +417,7 @@ describe('who answers a node', () => {
 });
 
 describe('a link that could not be replaced', () => {
-  test('is dialed by nobody once it is gone and not wanted', async () => {
+  test('is not redialed once it is closed and no longer wanted', async () => {
     const [a, b] = [
       await startNode({ tls: policyOf(n1), limits: { redialMsMin: 200, redialMsMax: 200 } }),
       await startNode({ tls: policyOf(n2) }),
@@ -443,18 +443,18 @@ describe('a link that could not be replaced', () => {
     await until(() => a.handler.unreachable.length > 0, 'a failure to dial it again');
     a.network.stopDialing('n2');
     const before = dials;
-    // Whose tries are as far apart.
+    // A reference peer with the same redial interval.
     a.network.dial('n3', '127.0.0.1:1');
     await until(() => a.handler.unreachable.filter((peer) => peer === 'n3').length > 2, 'time for more');
     expect(dials).toBe(before);
   });
 });
 
-describe('who is not trusted any more', () => {
+describe('a peer that is no longer trusted', () => {
   const page = { GET: () => ({ status: 200, contentType: 'text/plain', body: 'ok' }) };
   const denied = { denied: ['kvorum://shop/user/orders'] };
 
-  test('is cut off, also when he has only asked for pages', async () => {
+  test('is disconnected, even if it only made HTTP requests', async () => {
     const node = await startNode({ tls: policyOf(n1), routes: { '/livez': page } });
     const raw = await come(node, { ...client, ...orders, at: '/client' });
     const reader = connect({ port: node.port, rejectUnauthorized: false, ...orders });
@@ -475,18 +475,18 @@ describe('who is not trusted any more', () => {
     ['a name that is denied', orders, policyOf(n1, denied)],
     ['an authority that is gone', orders, policyOf(issued(authorityOf(), 'node/n1'))],
     ['no certificate where one is needed now', {}, policyOf(n1)],
-  ])('gets no further answer: %s', async (_name, leaf, policy) => {
+  ])('gets no further response: %s', async (_name, leaf, policy) => {
     const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
     const raw = await come(node, { ...client, ...leaf });
     expect(raw.text).toMatch(/^HTTP\/1.1 101 /);
     node.network.renew(policy);
-    // A ping, whose answer has the same words.
+    // A ping, whose pong would echo the payload.
     raw.socket.write(Buffer.concat([Buffer.of(0x89, 0x86, 0, 0, 0, 0), Buffer.from('there?')]));
     await until(() => raw.closed || raw.text.includes('there?'), 'the end, or an answer');
     expect(raw.text).not.toContain('there?');
   });
 
-  test('is sent nothing more by a node that has dialed him', async () => {
+  test('is sent nothing more by a node that dialed it', async () => {
     const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
     a.network.dial('n2', b.address);
     const link = await until(() => a.handler.links('dialed')[0], 'a link');
@@ -497,11 +497,11 @@ describe('who is not trusted any more', () => {
     expect(a.network.send(link, Buffer.of(1))).toBe(false);
   });
 
-  test('gets in by no handshake that he has begun before', async () => {
+  test('cannot finish a handshake that it started earlier', async () => {
     const [old, next] = [authorityOf(), authorityOf()];
     const own = issued(next, 'node/n1');
     const node = await startNode({ tls: policyOf({ ...own, ca: next.pem + old.pem }) });
-    // Somebody between them holds back all that follows on the first words of the client.
+    // A proxy holds back everything after the ClientHello.
     const held: Buffer[] = [];
     let letGo = (): void => undefined;
     const between = createPlainServer((near) => {
@@ -526,7 +526,7 @@ describe('who is not trusted any more', () => {
     expect(node.handler.opened).toEqual([]);
   });
 
-  test('is looked for in turns, however many are connected', async () => {
+  test('is found by batched checks, however many connections there are', async () => {
     const node = await startNode({ tls: policyOf(n1) });
     const guests: Raw[] = [];
     for (let count = 0; count < 40; count++) guests.push(await come(node, { ...client, ...orders }));

@@ -1,4 +1,4 @@
-// Each check of a single position: what it takes at its bounds, and what it says otherwise.
+// Each field validator: the values it accepts at its bounds, and its error otherwise.
 
 import { nodeIds } from './node-ids.js';
 import { describe, expect, it } from 'vitest';
@@ -91,11 +91,11 @@ const cases: { name: string; check: Check; good: unknown[]; bad: unknown[] }[] =
 ];
 
 describe.each(cases)('$name', ({ check, good, bad }) => {
-  it('are taken', () => {
+  it('are accepted', () => {
     for (const value of good) expect(errorOf(() => check(value))).toBeUndefined();
   });
 
-  it('are refused, with position, field and what was there', () => {
+  it('are rejected with the position, the field and the actual value', () => {
     for (const value of bad) {
       const error = errorOf(() => check(value));
       expect(error?.code, String(value)).toBe('PROTOCOL');
@@ -111,8 +111,8 @@ describe('a number', () => {
   });
 });
 
-describe('words', () => {
-  it('go by the numbers that they were given, which must be 0, 1, 2 and so on', () => {
+describe('enums', () => {
+  it('use their declared codes, which must be consecutive from 0', () => {
     const field = word({ b: 1, a: 0 });
     expect([field.write('a'), field.write('b')]).toEqual([0, 1]);
     expect([field.read([0], 0, 'field'), field.read([1], 0, 'field')]).toEqual(['a', 'b']);

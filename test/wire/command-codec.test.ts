@@ -1,4 +1,4 @@
-// The bytes of commands: they live in the log for ever, and are checked once, where they come in.
+// The encoding of commands, which is persistent and is validated on entry to the cluster.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -40,13 +40,13 @@ describe('commands by slot', () => {
   const both = [unguarded, { ...unguarded, guard: { key: 'lock', createRevision: 9 } }];
   const hex = (item: Command): string => Buffer.from(encodeCommand(item)).toString('hex');
 
-  it('have the bytes of format 6 for ever, and from the sequence on those of a command by id', () => {
+  it('keep the encoding of format 6, which matches commands by id from the sequence on', () => {
     const named = '02010000' + '07000000' + '00f2052a01000000' + '00010203fffffffe';
     const [rest, guardedRest] = both.map((one) => hex({ ...one, session }).slice(2 * 25));
     expect(both.map(hex)).toEqual([`07${named}${rest}`, `08${named}${guardedRest}`]);
   });
 
-  it('are refused wherever they are cut, and are refused or other commands with any bit changed', () => {
+  it('are rejected if truncated, and any bit flip is rejected or changes the command', () => {
     for (const original of both) {
       const bytes = encodeCommand(original);
       for (let length = 0; length < bytes.length; length++) {
@@ -69,7 +69,7 @@ describe('commands by slot', () => {
     expect(error?.message).toContain('by slot must be an integer 2 ..');
   });
 
-  it('are not made of numbers that would read as others', () => {
+  it('reject numbers that would not round-trip', () => {
     for (const wrong of [{ slot: 2 ** 32 }, { slot: -1 }, { epochPosition: 0.5 }, { epochIndex: 2 ** 53 }]) {
       expect(() => encodeCommand({ ...unguarded, session: { ...stamp, ...wrong } })).toThrow(AssertionError);
     }
@@ -86,7 +86,7 @@ describe('commands', () => {
     );
   });
 
-  it('have the bytes of format 1 for ever', () => {
+  it('keep the encoding of format 1', () => {
     const bytes = (item: Command) => Buffer.from(encodeCommand(item)).toString('hex');
     const u64 = (low: string, high = '00000000') => low + high;
     const id = '000102030405060708090a0b0c0d0eff';
@@ -131,25 +131,25 @@ describe('commands', () => {
     expect(refusal({ kind: 'deleteRange', start: '', end: key + '\0\0' })?.message).toContain('end');
   });
 
-  it('tell the user what is wrong with his arguments', () => {
+  it('report invalid arguments as user errors', () => {
     expect(refusal({ kind: 'put', key: '', value })).toMatchObject({ code: 'INVALID_ARGUMENT' });
     expect(refusal({ kind: 'delete', key: '' })).toMatchObject({ code: 'INVALID_ARGUMENT' });
     const conditional = encodeCommand(
       of({ kind: 'delete', key: 'k', condition: { kind: 'modRevision', revision: 1 } }),
     );
-    // Behind the session and the number of the operation.
+    // After the session header and the operation number.
     conditional[42] = 2;
     expect(errorOf(() => decodeCommand(conditional))?.message).toContain('condition is not supported');
   });
 
-  it('are not made of numbers that would read as others', () => {
+  it('reject numbers that would not round-trip', () => {
     for (const revision of [-1, 1.5, 2 ** 53, NaN]) {
       const condition = { kind: 'modRevision', revision } as const;
       expect(() => encodeCommand(of({ kind: 'put', key: 'k', value, condition }))).toThrow(AssertionError);
     }
   });
 
-  it('from a client are not those of a leader', () => {
+  it('from a client cannot be leader commands', () => {
     const error = errorOf(() => decodeClientCommand(encodeCommand({ kind: 'expireTables' })));
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toContain('expireTables');
@@ -161,7 +161,7 @@ describe('commands', () => {
     );
   });
 
-  it('have one form: whatever can be read is written so again', () => {
+  it('have one canonical encoding', () => {
     const allowed = new Set(['PROTOCOL', 'INVALID_ARGUMENT', 'TOO_LARGE']);
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
     let read = 0;
@@ -181,7 +181,7 @@ describe('commands', () => {
     expect(read).toBeGreaterThan(100);
   });
 
-  it('that are cut, or go on, are refused', () => {
+  it('are rejected if truncated or followed by extra bytes', () => {
     fc.assert(
       fc.property(command, fc.nat(), (original, at) => {
         const bytes = encodeCommand(original);

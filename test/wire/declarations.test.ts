@@ -1,5 +1,5 @@
-// Every declared frame: each kind of a union arrives as it was sent, and what is encoded and decoded by hand
-// does exactly what its declaration would do, byte for byte and error for error.
+// Every declared frame round-trips, and hand-written codecs and fast paths match their declarations in both
+// bytes and errors.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -57,7 +57,7 @@ const byHand = cases.filter(({ declared }) => declared.declared !== undefined);
 const sent = (positions: readonly WireValue[]): unknown[] => [...unpackArray(packValue(positions))];
 
 describe('a declared frame', () => {
-  it.each(cases)('$name has its number, its arity, and arrives', ({ declared, arbitrary }) => {
+  it.each(cases)('$name has its number and arity, and round-trips', ({ declared, arbitrary }) => {
     fc.assert(
       fc.property(arbitrary, (given) => {
         const positions = declared.encode(given);
@@ -80,7 +80,7 @@ describe('a declared frame', () => {
     expect(new Set(all.map(({ number }) => number)).size).toBe(all.length);
   });
 
-  it('that has grown has its later positions only where they say something', () => {
+  it('sends its optional trailing fields only if they are set', () => {
     const first = { kind: 'sum' as const, count: 1 };
     const declared = grown(frame(1, 'sum', { count }), { from: count, to: count });
     expect(declared.encode(first)).toEqual([1, 1]);
@@ -95,7 +95,7 @@ describe('a declared frame', () => {
     }
   });
 
-  it('of the answer to a heartbeat is longer only where something is promised', () => {
+  it('for a heartbeat response is longer only with a lease promise', () => {
     const { heartbeatResult } = raftFrames;
     const plainly = { from: 'n2', to: 'n1', term: 3, round: 4, commitIndex: 5, commitTerm: 2 };
     const answer = { kind: 'heartbeatResult', ...plainly } as const;
@@ -106,7 +106,7 @@ describe('a declared frame', () => {
     expect(heartbeatResult.decode(sent(positions))).toEqual(promising);
   });
 
-  it.each(['written', 'transacted'] as const)('%s is longer only where it tells a slot', (kind) => {
+  it.each(['written', 'transacted'] as const)('%s is longer only if it carries a slot', (kind) => {
     const declared = serverFrames[kind] as unknown as Frame<Kinded>;
     const sessionSlot = { slot: 9_999, epochIndex: 2 ** 40, epochPosition: 3 };
     fc.assert(
@@ -125,7 +125,7 @@ describe('a declared frame', () => {
     );
   });
 
-  it('with the number of another one is not taken into a table', () => {
+  it('with a duplicate number is rejected by the frame table', () => {
     const table = { a: frame(1, 'a', { count }), b: frame(1, 'b', {}) };
     expect(() => frameCodec<{ kind: 'a'; count: number } | { kind: 'b' }>(table)).toThrow(
       'b and a have the same frame number',
@@ -133,8 +133,8 @@ describe('a declared frame', () => {
   });
 });
 
-describe('by hand', () => {
-  it('are the frames between members of every write and read', () => {
+describe('hand-written codecs', () => {
+  it('cover the peer frames of every write and read', () => {
     expect(byHand.map(({ name }) => name)).toEqual([
       'raft appendEntries',
       'raft appendEntriesResult',
@@ -180,7 +180,7 @@ describe('by hand', () => {
     );
   });
 
-  it('the record of a key is what it is declared as', () => {
+  it('encode a key record like its declaration', () => {
     const pushed = (
       row: Row<Parameters<typeof keyRecord.push>[1]>,
       given: typeof record extends fc.Arbitrary<infer R> ? R : never,
@@ -205,7 +205,7 @@ describe('by hand', () => {
   });
 });
 
-describe('directly', () => {
+describe('fast paths', () => {
   const direct = cases
     .filter((each) => each.declared.direct !== undefined)
     .map((each) => ({
@@ -220,7 +220,7 @@ describe('directly', () => {
     return reader.end() ? found : undefined;
   };
 
-  it('are the frames of a client of every write, read and watch', () => {
+  it('cover the client frames of every write, read and watch', () => {
     expect(direct.map(({ name }) => name)).toEqual([
       'client write',
       'client get',
@@ -249,7 +249,7 @@ describe('directly', () => {
     expect(readCount).toBeGreaterThan(100);
   });
 
-  it.each(direct)('$name takes nothing that its declaration refuses', ({ declared, arbitrary }) => {
+  it.each(direct)('$name accepts nothing that its declaration rejects', ({ declared, arbitrary }) => {
     const spoil = fc.record({
       at: fc.nat(),
       byte: fc.integer({ min: 0, max: 255 }),

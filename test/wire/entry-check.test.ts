@@ -1,5 +1,5 @@
-// The check of an entry before it is appended: it takes whatever the door takes, refuses what this software
-// cannot read, and makes no object per command.
+// Validation of an entry before it is appended: it accepts every valid command, rejects what this software
+// cannot decode, and allocates no object per command.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -41,7 +41,7 @@ const refusal = (payload: Uint8Array, software = thisSoftware) =>
   errorOf(() => checkEntryPayload(payload, software));
 
 describe('an entry', () => {
-  it('of any commands is taken', () => {
+  it('of any valid commands is accepted', () => {
     fc.assert(
       fc.property(fc.array(command, { maxLength: 5 }), (commands) => {
         // A raise names the level of its entry.
@@ -55,7 +55,7 @@ describe('an entry', () => {
     expect(refusal(entryOf(new Uint8Array(commandBytesMax)))?.code).toBe('PROTOCOL');
   });
 
-  it('is refused whenever its decoder would refuse it, and never else', () => {
+  it('is rejected exactly when its decoder would reject it', () => {
     const payload = encodeEntryPayload(times, max, [expire, put, close], [undefined, ada, undefined]);
     for (let length = 0; length < payload.length; length++) {
       expect(refusal(payload.subarray(0, length))?.code, `cut at ${length}`).toBe('PROTOCOL');
@@ -66,7 +66,7 @@ describe('an entry', () => {
         const changed = Buffer.from(payload);
         changed[at] = byte;
         const error = refusal(changed);
-        // It is as strict as what reads the entry in the end.
+        // It is as strict as the decoder.
         const inTheEnd = errorOf(() => decodeEntryPayload(changed, thisSoftware));
         expect(error === undefined, `${at} ${byte}: ${inTheEnd?.message}`).toBe(inTheEnd === undefined);
         if (error === undefined) continue;
@@ -75,7 +75,7 @@ describe('an entry', () => {
     }
   });
 
-  it('of commands whose bytes lie about themselves is refused, or can be decoded', () => {
+  it('with forged command bytes is rejected, or can be decoded', () => {
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 });
     let taken = 0;
     fc.assert(
@@ -123,15 +123,15 @@ describe('an entry', () => {
     ['with an empty key', (bytes) => withByte(bytes, 43, 0), /the key is empty/],
     ['with a number over 2^53', (bytes) => withByte(bytes, 24, 1), /createdClusterTimeMs must be/],
     ['with flags of a later level', (bytes) => withByte(bytes, 42, 4), /not supported by this version/],
-  ])('with a command %s is refused, naming the place', (_name, change, words) => {
+  ])('with a command %s is rejected, naming the offset', (_name, change, words) => {
     const error = refusal(entryOf(expire, change(Buffer.from(put))));
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toMatch(words);
-    // Behind the header, the first command with its lengths, and the second's lengths.
+    // After the header, the first command with its lengths, and the second command's lengths.
     expect(error?.details['offset']).toBe(entryHeaderBytes + 5 + expire.length + 5);
   });
 
-  it('with a command by slot is of the level of slots', () => {
+  it('with a command by slot needs the format level of slots', () => {
     const claim = { slot: 1, epochIndex: 2, epochPosition: 3, firstIdWord: 4, secondIdWord: 5 };
     const stamp = { ...claim, sequence: 2, acknowledgedThrough: 0 };
     for (const guard of [undefined, { key: 'lock', createRevision: 1 }]) {
@@ -150,7 +150,7 @@ describe('an entry', () => {
 
   const stampAt = entryHeaderBytes + 5;
 
-  /** An entry of one command with these bytes for a stamp. */
+  /** An entry with one command and this principal tag. */
   const withStamp = (command: Uint8Array, stamp: string, level: number = max): Uint8Array => {
     const payload = Buffer.from(encodeEntryPayload(times, level, [command]));
     payload[entryHeaderBytes + 4] = stamp.length;
@@ -167,7 +167,7 @@ describe('an entry', () => {
       withStamp(put, `\x01${'u'.repeat(161)}`),
       /its principal tag has 162 bytes, over the limit/,
     ],
-  ])('with a stamp %s is refused, as by its decoder', (_name, payload, words) => {
+  ])('with a principal tag %s is rejected, as by its decoder', (_name, payload, words) => {
     const error = refusal(payload);
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: stampAt } });
     expect(error?.message).toMatch(words);

@@ -1,5 +1,4 @@
-// Payloads of entries: on disk for as long as the log is, so their bytes are fixed, and damage never passes
-// as content.
+// Entry payloads are persistent, so their encoding is fixed, and corruption is never decoded as content.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -72,13 +71,13 @@ describe('entry payloads', () => {
     expect(stamped).toBeGreaterThan(10);
   });
 
-  it('have the bytes of format 1 for ever', () => {
+  it('keep the encoding of format 1', () => {
     expect(Buffer.from(encodeEntryPayload(times, 1, [expire, expire])).toString('hex')).toBe(
       '01' + '0000000000408f40' + '00008056febc7842' + '02000000' + '010000000002' + '010000000002',
     );
   });
 
-  it('have the bytes of a stamp for ever', () => {
+  it('keep the encoding of a principal tag', () => {
     const payload = encodeEntryPayload(times, 4, [put], ['kv']);
     const before = '04' + '0000000000408f40' + '00008056febc7842' + '01000000';
     const lengths = `${Buffer.of(put.length).toString('hex')}000000` + '03';
@@ -87,7 +86,7 @@ describe('entry payloads', () => {
     );
   });
 
-  it('hold the bytes of commands as they came', () => {
+  it('hold commands verbatim', () => {
     const raise = Uint8Array.of(3, 7);
     const payload = encodeEntryPayload(times, 1, [raise]);
     expect(Buffer.from(payload).includes(Buffer.from(raise))).toBe(true);
@@ -134,7 +133,7 @@ describe('entry payloads', () => {
     }
   });
 
-  it('of a higher format level are refused with advice, and are no damage', () => {
+  it('of a higher format level are rejected with advice, not as corruption', () => {
     for (const level of [formatLevels.max + 1, 255]) {
       const payload = encodeEntryPayload(times, level, [expire]);
       const error = errorOf(() => decode(payload));
@@ -170,27 +169,30 @@ describe('entry payloads', () => {
   it.each([
     ['without stamps', 1, undefined],
     ['with a stamp', max, [undefined, ada]],
-  ])('%s that are damaged are CORRUPT or still commands, never another error', (_name, level, principals) => {
-    const payload = encodeEntryPayload(times, level, [expire, put], principals);
-    for (let length = 0; length < payload.length; length++) {
-      expect(errorOf(() => decode(payload.subarray(0, length)))?.code).toBe('CORRUPT');
-    }
-    expect(errorOf(() => decode(Buffer.concat([payload, Uint8Array.of(0)])))?.code).toBe('CORRUPT');
-    for (let at = 0; at < payload.length; at++) {
-      for (let byte = 0; byte < 256; byte += 5) {
-        const damaged = Buffer.from(payload);
-        damaged[at] = byte;
-        const error = errorOf(() => decode(damaged));
-        if (error !== undefined) expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'CORRUPT');
+  ])(
+    '%s that are corrupted give CORRUPT or valid commands, never another error',
+    (_name, level, principals) => {
+      const payload = encodeEntryPayload(times, level, [expire, put], principals);
+      for (let length = 0; length < payload.length; length++) {
+        expect(errorOf(() => decode(payload.subarray(0, length)))?.code).toBe('CORRUPT');
       }
-    }
-    const lie = Buffer.from(payload);
-    lie.writeUInt32LE(0xffff_ffff, 17);
-    expect(errorOf(() => decode(lie))?.message).toContain('4294967295 commands');
-  });
+      expect(errorOf(() => decode(Buffer.concat([payload, Uint8Array.of(0)])))?.code).toBe('CORRUPT');
+      for (let at = 0; at < payload.length; at++) {
+        for (let byte = 0; byte < 256; byte += 5) {
+          const damaged = Buffer.from(payload);
+          damaged[at] = byte;
+          const error = errorOf(() => decode(damaged));
+          if (error !== undefined) expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'CORRUPT');
+        }
+      }
+      const lie = Buffer.from(payload);
+      lie.writeUInt32LE(0xffff_ffff, 17);
+      expect(errorOf(() => decode(lie))?.message).toContain('4294967295 commands');
+    },
+  );
 });
 
-describe('formation', () => {
+describe('the bootstrap record', () => {
   const formation: Formation = {
     clusterId: 'c'.repeat(32),
     members: ['n1', 'n2', 'n3'].map((nodeId, i) => ({
@@ -206,7 +208,7 @@ describe('formation', () => {
     expect(decodeFormation(encodeFormation(formation))).toEqual(formation);
   });
 
-  it('that is damaged, empty, ambiguous or newer is CORRUPT', () => {
+  it('that is corrupt, empty, ambiguous or newer gives CORRUPT', () => {
     const restored = { ...formation, earlierIds: ['c0'] };
     expect(decodeFormation(encodeFormation(restored))).toEqual(restored);
     const payload = encodeFormation(formation);

@@ -98,7 +98,7 @@ describe('round trips', () => {
     );
   });
 
-  it('also from a view in the middle of a larger buffer that is no Buffer', () => {
+  it('also from a plain Uint8Array view into a larger buffer', () => {
     const frames: ClientFrame[] = [
       { kind: 'write', requestId: 7, timeoutMs: 5, command: Uint8Array.of(1, 2, 3) },
     ];
@@ -151,7 +151,7 @@ describe('a command that is written into its message', () => {
     return writeOf({ kind: 'client', session, operation: { kind: 'put', key: 'k', value } }, 1);
   };
 
-  it('gives the bytes of one that was encoded before, among gets and among any frames', () => {
+  it('gives the same bytes as a pre-encoded one, among gets and among any frames', () => {
     const write = fc.oneof(
       fc.tuple(clientCommand, fc.nat()).map(([command, id]) => writeOf(command as ClientCommand, id)),
       fc.constantFrom(0, 200, 9_000, 70_000).map((length) => putOf(new Uint8Array(length).fill(7))),
@@ -169,7 +169,7 @@ describe('a command that is written into its message', () => {
     );
   });
 
-  it.each([10, 100_000])('has its value of %i bytes copied there and nowhere else', (length) => {
+  it.each([10, 100_000])('copies its value of %i bytes only once', (length) => {
     const value = new Uint8Array(length);
     const [frame] = putOf(value);
     const set = vi.spyOn(Object.getPrototypeOf(Uint8Array.prototype) as Uint8Array, 'set');
@@ -180,7 +180,7 @@ describe('a command that is written into its message', () => {
   });
 });
 
-describe('what is encoded', () => {
+describe('an encoded message', () => {
   it('is not changed by later calls and keeps no larger buffer alive', () => {
     const ping: ClientFrame[] = [{ kind: 'ping', requestId: 1 }];
     const large: ClientFrame[] = [
@@ -196,7 +196,7 @@ describe('what is encoded', () => {
     for (const message of later) expect(message.buffer.byteLength).toBeLessThanOrEqual(Buffer.poolSize);
   });
 
-  it('of error texts is cut to what receivers take', () => {
+  it("truncates error text to the receiver's limit", () => {
     const frame: ServerFrame = {
       kind: 'error',
       requestId: 1,
@@ -207,7 +207,7 @@ describe('what is encoded', () => {
     expect(decodeServerFrames(encodeServerFrames([frame]))[0]).toMatchObject({ message: 'é'.repeat(1_024) });
   });
 
-  it('of a staleness is never staler than asked for', () => {
+  it('never allows more staleness than requested', () => {
     const frame: ClientFrame = {
       kind: 'get',
       requestId: 1,
@@ -224,7 +224,7 @@ describe('what is encoded', () => {
 });
 
 describe('limits of a message', () => {
-  it('a message over the greatest size or number of values is not made', () => {
+  it('a message over the size or value limit is not encoded', () => {
     const values = new Array<ServerFrame>(elementsMax / 2).fill({ kind: 'pong', requestId: 1 });
     expect(errorOf(() => encodeServerFrames(values))).toMatchObject({ code: 'TOO_LARGE' });
     const bytes = new Array<ServerFrame>(5).fill({
@@ -247,7 +247,7 @@ describe('limits of a message', () => {
     expect(encodeServerMessages([])).toEqual([]);
   });
 
-  it('the largest frames there can be are receivable', () => {
+  it('the largest possible frames are receivable', () => {
     const page: ServerFrame = {
       kind: 'page',
       requestId: 2 ** 53 - 1,
