@@ -172,7 +172,7 @@ async function expectOtherAuthorityRefused(cluster: ChangingCluster, address: st
   // Not "no leader answered within": that is said when all the time is over.
   expect(stderr).toContain('no endpoint is a node that this client trusts');
   expect(stderr).toMatch(
-    /its authority is not trusted here; the certificate is that of .*node n1, issued by/,
+    /its CA is not trusted here; certificate: .*node n1, issued by/,
   );
 }
 
