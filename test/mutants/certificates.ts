@@ -138,19 +138,19 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS18',
     name: 'who is denied stays connected',
-    test: ofNodes('gets no further answer: a name that is denied'),
+    test: ofNodes('gets no further response: a name that is denied'),
     edits: [{ file: security, find: 'judge(leaf, rules, chain);', replace: '' }],
   },
   {
     id: 'TLS19',
     name: 'who has lost his authority stays connected',
-    test: ofNodes('gets no further answer: an authority that is gone'),
+    test: ofNodes('gets no further response: an authority that is gone'),
     edits: [{ file: security, find: 'return chain.isTrusted;', replace: 'return true;' }],
   },
   {
     id: 'TLS20',
     name: 'who has no certificate stays connected when one is needed',
-    test: ofNodes('gets no further answer: no certificate where one is needed now'),
+    test: ofNodes('gets no further response: no certificate where one is needed now'),
     edits: [{ file: security, find: "return clients === 'none';", replace: 'return true;' }],
   },
   {

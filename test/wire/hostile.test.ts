@@ -1,5 +1,5 @@
-// Bytes that no honest sender makes: whatever they are, a decoder throws PROTOCOL or gives frames in which
-// every position has its type. It never throws anything else, and never takes long.
+// For any malformed input, a decoder quickly throws PROTOCOL or returns frames with correctly typed fields.
+// It never throws another error.
 
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
@@ -59,7 +59,7 @@ function checkHarmless(protocol: Protocol, bytes: Uint8Array): void {
 }
 
 describe.each(protocols)('$name frames', (protocol) => {
-  it('cut short anywhere are refused', () => {
+  it('truncated anywhere are rejected', () => {
     fc.assert(
       fc.property(protocol.message, fc.nat(), (message, at) => {
         const cuts = message.length < 400 ? message.keys() : [at % message.length];
@@ -86,7 +86,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('with an odd value at any position are harmless, and an error names frame and position', () => {
+  it('with an unexpected value at any position are harmless, and errors name the frame and position', () => {
     fc.assert(
       fc.property(
         protocol.message,
@@ -111,7 +111,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('with an odd value inside a list of a frame are harmless', () => {
+  it('with an unexpected value inside a list are harmless', () => {
     fc.assert(
       fc.property(protocol.message, fc.nat(), fc.constantFrom(...oddValues), (message, p, odd) => {
         const frames = unpackArray(message).map((frame) =>
@@ -128,7 +128,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('of another length or number are refused, but for a hello with further positions', () => {
+  it('with a wrong length or number are rejected, except a hello with extra positions', () => {
     fc.assert(
       fc.property(protocol.message, fc.constantFrom(-1, 1), (message, change) => {
         const frames = unpackArray(message).map((frame) => {
@@ -150,7 +150,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     }
   });
 
-  it('that are no array of arrays are refused', () => {
+  it('that are not an array of arrays are rejected', () => {
     for (const value of [1, 'text', null, [1], ['text'], [null], [new Uint8Array(1)]] as WireValue[]) {
       expect(errorOf(() => protocol.decode(packValue(value)))?.message).toContain('expected an array');
     }
@@ -164,7 +164,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('made to be costly are refused in bounded time and memory', () => {
+  it('designed to be expensive are rejected in bounded time and memory', () => {
     const limit = wireLimits.messageBytesMax;
     const filled = (byte: number) => new Uint8Array(limit).fill(byte);
     const rows = new Uint8Array(limit);
@@ -195,7 +195,7 @@ describe('a hello', () => {
     assert(hello !== undefined, `no hello among the ${name} frames`);
     const encode = { peer: encodePeerFrames, client: encodeClientFrames, server: encodeServerFrames }[name];
     const known: unknown = { ...hello, ...ownVersions };
-    // All that this version knows: a newer one adds what comes behind.
+    // All fields known to this version. A newer version appends more.
     const whole = name === 'server' ? { ...(known as object), earlierIds: ['c0'] } : known;
     const positions = unpackArray(encode?.([whole as never]) ?? text)[0] as WireValue[];
     return { name, decode, hello: whole, positions };
@@ -216,24 +216,27 @@ describe('a hello', () => {
     }
   });
 
-  it.each(hellos)('of a $name in versions that do not meet says which, whatever follows', ({ decode }) => {
-    const { protocolMin, protocolMax } = ownVersions;
-    const own = `this one ${protocolMin} .. ${protocolMax}`;
-    const newer = packValue([[1, protocolMax + 1, protocolMax + 4, 9, text]]);
-    expect(errorOf(() => decode(newer))).toMatchObject({
-      code: 'PROTOCOL',
-      message:
-        'malformed message: frame 0: the other side speaks protocol versions 4 .. 7, ' +
-        `${own}; upgrade this one`,
-    });
-    const older = packValue([[1, 1, 2, 0, text, 'more']]);
-    expect(errorOf(() => decode(older))?.message).toContain(
-      `the other side speaks protocol versions 1 .. 2, ${own}; upgrade the other side`,
-    );
-    expect(errorOf(() => decode(packValue([[1, 5, 4, 1]])))?.message).toContain('(protocolMax) must be');
-  });
+  it.each(hellos)(
+    'of a $name with incompatible versions reports the mismatch, whatever follows',
+    ({ decode }) => {
+      const { protocolMin, protocolMax } = ownVersions;
+      const own = `this one ${protocolMin} .. ${protocolMax}`;
+      const newer = packValue([[1, protocolMax + 1, protocolMax + 4, 9, text]]);
+      expect(errorOf(() => decode(newer))).toMatchObject({
+        code: 'PROTOCOL',
+        message:
+          'malformed message: frame 0: the other side speaks protocol versions 4 .. 7, ' +
+          `${own}; upgrade this one`,
+      });
+      const older = packValue([[1, 1, 2, 0, text, 'more']]);
+      expect(errorOf(() => decode(older))?.message).toContain(
+        `the other side speaks protocol versions 1 .. 2, ${own}; upgrade the other side`,
+      );
+      expect(errorOf(() => decode(packValue([[1, 5, 4, 1]])))?.message).toContain('(protocolMax) must be');
+    },
+  );
 
-  it('is agreed on in the highest version that both know', () => {
+  it('negotiates the highest common version', () => {
     const range = (protocolMin: number, protocolMax: number): ProtocolRange => ({ protocolMin, protocolMax });
     expect(agreedProtocol(range(3, 3), range(3, 3))).toBe(3);
     expect(agreedProtocol(range(3, 5), range(1, 4))).toBe(4);
@@ -269,7 +272,7 @@ describe('frames of streams', () => {
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { position: at, field } });
   });
 
-  it('begin to count at 1, and the largest payload is receivable', () => {
+  it('are numbered from 1, and the largest payload is receivable', () => {
     const first = packValue([[10, 1, 0, new Uint8Array(1)]]);
     expect(errorOf(() => decodeServerFrames(first))?.message).toContain('(sequence) must be an integer 1 ..');
     const payload = new Uint8Array(streamPayloadBytesMax);
@@ -279,7 +282,7 @@ describe('frames of streams', () => {
     expect(errorOf(() => decodeServerFrames(over))?.message).toContain('(payload) must be');
   });
 
-  it('with a long message of their end are cut to what receivers take', () => {
+  it("have a long end message truncated to the receiver's limit", () => {
     const message = 'é'.repeat(100_000);
     const end = encodeServerFrames([{ kind: 'streamEnd', requestId: 1, code: 'NO_SPACE', message }]);
     expect(decodeServerFrames(end)[0]).toMatchObject({ message: 'é'.repeat(1_024) });

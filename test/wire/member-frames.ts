@@ -1,4 +1,4 @@
-// Random frames about the members, made of the parts that all random frames are made of.
+// Arbitraries for the membership frames.
 
 import fc from 'fast-check';
 

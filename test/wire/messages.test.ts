@@ -1,4 +1,4 @@
-// Frames that are written directly, with values of all sizes: each message is what the packer makes of them.
+// For values of all sizes, the fast-path writer produces the same messages as msgpackr.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -19,7 +19,7 @@ function frameOf([length, isLast]: [number, boolean], at: number): ServerFrame {
   return { kind: 'got', requestId: at + 1, revision: 2, record };
 }
 
-test('large values among small ones are in their places, in messages of a bounded size', () => {
+test('large values among small ones keep their positions, in messages of bounded size', () => {
   let splitCount = 0;
   fc.assert(
     fc.property(fc.array(fc.tuple(lengths, fc.boolean()), { maxLength: 100, size: 'max' }), (shapes) => {

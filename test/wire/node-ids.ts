@@ -1,4 +1,4 @@
-// Ids that every place takes which takes ids of nodes, and ids that every place refuses.
+// Valid and invalid node ids, shared by the tests of everything that parses one.
 
 export const nodeIds = {
   good: ['n1', 'N1', '0', 'a.b', 'node_1-a', 'n'.repeat(64)],

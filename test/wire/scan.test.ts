@@ -1,4 +1,4 @@
-// The scan before unpacking: what it lets through and what it refuses, and where.
+// The msgpack validator: what it accepts, what it rejects, and at which offset.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// Frames of a snapshot on its way: limits that receivers enforce, and what the hash of a chunk covers.
+// Snapshot frames: the limits that receivers enforce, and what a chunk's hash covers.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -21,7 +21,7 @@ function chunkOf(records: readonly StoreRecord[]): SnapshotChunk {
 }
 
 describe('the hash of a chunk', () => {
-  it('covers part, sequence, and every key and value with its place', () => {
+  it('covers the part, the sequence, and every key and value with its position', () => {
     const hashes = [
       hashChunk('history', 1, [record('a'), record('b')]),
       hashChunk('tables', 1, [record('a'), record('b')]),
@@ -53,7 +53,7 @@ describe('the hash of a chunk', () => {
   });
 });
 
-it('a message of a snapshot is told from others by its first bytes', () => {
+it('a snapshot message is recognized by its first bytes', () => {
   const result = {
     kind: 'snapshotResult',
     sendingId: 7,
@@ -77,7 +77,7 @@ describe('a chunk', () => {
     expect(plain(decodePeerFrames(encodePeerFrames([frame])))).toEqual(plain([frame]));
   });
 
-  it('of the most records arrives, of more it is refused', () => {
+  it('is accepted with the maximum number of records, and rejected with more', () => {
     const { chunkRecordsMax } = wireLimits;
     const most = chunkOf(Array.from({ length: chunkRecordsMax }, () => record('V/12345678abcd')));
     expect(decodePeerFrames(encodePeerFrames([most]))).toHaveLength(1);
@@ -107,7 +107,7 @@ describe('a chunk', () => {
   });
 });
 
-it('a long reason of a refusal is cut to what receivers take', () => {
+it("a long rejection reason is truncated to the receiver's limit", () => {
   const frame = {
     kind: 'snapshotResult',
     sendingId: 1,
@@ -118,7 +118,7 @@ it('a long reason of a refusal is cut to what receivers take', () => {
   expect(decodePeerFrames(encodePeerFrames([frame]))).toEqual([{ ...frame, message: 'x'.repeat(1_024) }]);
 });
 
-it('a place within a revision has 32 bits', () => {
+it('a position within a revision has 32 bits', () => {
   const frame = [31, 1, 5, 2 ** 32];
   expect(errorOf(() => decodePeerFrames(packValue([frame])))?.message).toContain('(sub)');
 });

@@ -1,4 +1,4 @@
-// Random stamps of commands, which name their session by its id or by its slot.
+// Arbitraries for session headers, which name a session by id or by slot.
 
 import fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
