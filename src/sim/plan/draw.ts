@@ -23,6 +23,7 @@ export interface PlanOptions {
    * The length of the fault phase in virtual milliseconds. Default: usually 20 s, sometimes 60 s or 300 s.
    */
   readonly safetyMs?: number;
+  /** The maximum length of the healed phase in virtual milliseconds. Default 120 s. */
   readonly healMs?: number;
   /** The number of machines, 1 to 7. Default: random. */
   readonly nodes?: number;

@@ -67,6 +67,7 @@ function isTruthy<T>(value: T): value is Exclude<T, Falsy> {
  * method except `trace`, `hash` and `check` throws CLOSED.
  */
 export class TestCluster implements AsyncDisposable {
+  /** The seed that the cluster was created with. */
   readonly seed: number;
   readonly #world: World;
   readonly #time: VirtualTime;
@@ -91,7 +92,7 @@ export class TestCluster implements AsyncDisposable {
     this.#members = new Membership(this.#world, (condition) => this.#waitFor(condition, {}));
   }
 
-  /** The names of all nodes. */
+  /** The names of all current nodes. */
   get nodes(): readonly string[] {
     return Object.freeze(this.#members.machines.map(({ name }) => name));
   }

@@ -19,6 +19,7 @@ export interface TestClientOptions {
   readonly name?: string | undefined;
   /** The default timeout of its calls in virtual milliseconds, 1 .. 2^31-1. Default 10,000. */
   readonly timeoutMs?: number | undefined;
+  /** Overrides the client's default limits. */
   readonly limits?: Partial<ClientLimits> | undefined;
 }
 
