@@ -149,7 +149,7 @@ describe('is refused', () => {
     [
       'of another version',
       { ...hopelessPlan(), formatVersion: 9 },
-      'formatVersion is 9, this kvorum knows 1',
+      'formatVersion is 9, but this kvorum supports only 1',
     ],
     [
       'with an unknown fault',

@@ -119,11 +119,11 @@ describe('a watch that', () => {
   const missing = /^watchEvents: process 1 of the watch of \*: /;
 
   it('leaves something out, or tells it twice, or in another order', () => {
-    expect(foundAfter([...all.slice(0, 1), ...all.slice(2)])).toMatch(
-      /not told of revision 2, key b: .*3, key a/,
+    expect(foundAfter([...all.slice(0, 1), ...all.slice(2)])).toMatch(/missed revision 2, key b: .*3, key a/);
+    expect(foundAfter([...all.slice(0, 2), ...all.slice(1)])).toMatch(
+      /revision 2 wrongly marked as its first part/,
     );
-    expect(foundAfter([...all.slice(0, 2), ...all.slice(1)])).toMatch(/told of revision 2 as if nothing/);
-    expect(foundAfter([...all.slice(0, 3), ...all.slice(0, 1)])).toMatch(/told again of revision 1, key a/);
+    expect(foundAfter([...all.slice(0, 3), ...all.slice(0, 1)])).toMatch(/received revision 1, key a twice/);
     const { events } = changes(3);
     const turned = given({ ...changes(3), events: events.toReversed() });
     expect(foundAfter([...all.slice(0, 2), turned])).toMatch(missing);
@@ -134,28 +134,32 @@ describe('a watch that', () => {
     const [first] = events as [EventSeen];
     const with_ = (event: Partial<EventSeen>): string =>
       foundAfter([given({ ...batch, events: [{ ...first, ...event }] })]);
-    expect(with_({ key: 'z' })).toMatch(/told of revision 1, key z, which never was/);
+    expect(with_({ key: 'z' })).toMatch(/received revision 1, key z, which was never written/);
     expect(with_({ entry: undefined })).toMatch(/as nothing, not a = a@1/);
     expect(with_({ entry: { ...seen(put(1, 'a')), value: 'other' } })).toMatch(/as a = other/);
-    expect(with_({ previous: seen(put(1, 'a')) })).toMatch(/before revision 1, key a was a = a@1/);
+    expect(with_({ previous: seen(put(1, 'a')) })).toMatch(/previous value of revision 1, key a as a = a@1/);
   });
 
   it('has no previous values, or some that nobody asked for', () => {
     const { events, ...batch } = changes(3);
     const without = events.map((event) => ({ ...event, previous: undefined }));
     expect(foundAfter([...all.slice(0, 2), given({ ...batch, events: without })])).toMatch(missing);
-    expect(foundAfter(all, { previous: false })).toMatch(/told that before revision 3, key a was a = a@1/);
+    expect(foundAfter(all, { previous: false })).toMatch(/previous value of revision 3, key a as a = a@1/);
   });
 
   it('tears a revision apart', () => {
     const torn = given({ ...changes(3, [0]), more: false });
-    expect(foundAfter([...all.slice(0, 2), torn])).toMatch(/took 3 for whole without revision 3, key b/);
+    expect(foundAfter([...all.slice(0, 2), torn])).toMatch(
+      /treated revision 3 as complete without revision 3, key b/,
+    );
     const endless = given({ ...changes(2), more: true });
     expect(foundAfter([...all.slice(0, 1), endless])).toMatch(/waits for more of revision 2/);
   });
 
   it('says that more was told than was', () => {
-    expect(foundAfter([...all.slice(0, 1), mark(2)])).toMatch(/^watchMark: .*through 2 was told, but not/);
+    expect(foundAfter([...all.slice(0, 1), mark(2)])).toMatch(
+      /^watchMark: .*progress through 2, but did not receive/,
+    );
     const part = given(changes(3, [0]));
     expect(foundAfter([...all.slice(0, 2), part, mark(3)])).toMatch(/^watchMark: /);
   });
@@ -172,14 +176,14 @@ describe('a watch that', () => {
 
   it('begins before what was known when it was opened', () => {
     const late = life([{ kind: 'began', revision: 3 }], { place: undefined, openedUs: 3 });
-    expect(foundIn([late], { from: 'now' }).join()).toMatch(/begins behind revision 3, though 4 was known/);
+    expect(foundIn([late], { from: 'now' }).join()).toMatch(/starts after revision 3, although 4 was known/);
     expect(foundIn([{ ...late, openedUs: 1 }], { from: 'now' })).toEqual([]);
   });
 
   it('goes on in another process elsewhere than its reader was', () => {
     const first = life(all.slice(0, 3), { readCount: 2 });
     const found = foundIn([first, life(all.slice(3), { place: { revision: 3 } })]).join();
-    expect(found).toMatch(/process 2 .*goes on behind revision 3.*before revision 3, key a/);
+    expect(found).toMatch(/process 2 .*resumes after revision 3.*next unread event is revision 3, key a/);
   });
 
   it('ends, or hears what its client refuses', () => {

@@ -1,6 +1,7 @@
-// Watches against the store's own history: each reader was told exactly what was written to his keys, once
-// and in order, revisions whole, with what was there before; through no mark was he told too little, and he
-// began anew only where history was gone. What was lost unread with a process must come again.
+// Checks watches against the store's history. Each watcher must receive exactly the writes to its keys: once,
+// in order, in complete revisions and with the right previous values. A progress notification must not skip
+// an event, a resync may happen only after compaction, and events lost unread with a process must be
+// delivered again.
 
 import { assertNever } from '../../../base/assert.js';
 import type { WatchPosition } from '../../../client/options.js';
@@ -26,7 +27,7 @@ interface Wrong {
 }
 
 interface OwnFact extends VersionFact {
-  /** Place among what its revision wrote. */
+  /** Its position among the writes of its revision. */
   readonly sub: number;
 }
 
@@ -36,13 +37,13 @@ class WatchChecker {
   private readonly watch: WatchRecord;
   private readonly operations: readonly OperationRecord[];
   private readonly timeline: Timeline;
-  /** What happened to the keys of the watch. */
+  /** The writes to the watched keys. */
   private readonly own: readonly OwnFact[];
-  /** Of those, the first that was not told; `undefined` while nothing says where the watch begins. */
+  /** The index of the first undelivered write; `undefined` until the watch's start is known. */
   private next: number | undefined;
-  /** Everything through here was told. */
+  /** Everything through this revision has been delivered. */
   private through = 0;
-  /** What there is instead of history, as far as it has arrived. */
+  /** The part of a resync's state that has arrived so far. */
   private set: { readonly revision: number; readonly records: RecordSeen[] } | undefined;
 
   constructor(watch: WatchRecord, operations: readonly OperationRecord[], timeline: Timeline) {
@@ -54,7 +55,7 @@ class WatchChecker {
       .filter(({ key }) => key.startsWith(watch.prefix));
   }
 
-  /** The first thing that is wrong counts: all that follows builds on it. */
+  /** Reports only the first problem, because later ones follow from it. */
   check(violations: Violations): void {
     const { name, prefix, lives } = this.watch;
     let read: number | undefined;
@@ -66,17 +67,18 @@ class WatchChecker {
     }
   }
 
-  /** `read`: how far the reader of the process before had come. */
+  /** `read` is the index that the previous process had read up to. */
   private begin({ place }: WatchLife, isFirst: boolean, read: number | undefined): Wrong | undefined {
     this.set = undefined;
     this.next = place === undefined ? undefined : this.indexBehind(place);
     this.through = place === undefined ? 0 : place.revision - (place.sub === undefined ? 0 : 1);
     if (isFirst || read === undefined || this.next === read) return undefined;
-    const where = `revision ${place?.revision}, place ${place?.sub}`;
-    return wrong(`goes on behind ${where}, but was told what is before ${describe(this.own[read])}`);
+    return wrong(
+      `resumes after revision ${place?.revision}, position ${place?.sub}, but its next unread event is ${describe(this.own[read])}`,
+    );
   }
 
-  /** `reads` is told how far the reader has come, which may be less than what has arrived. */
+  /** Checks one process's notes. `reads` receives the read position, which may be behind what has arrived. */
   private takeAll(life: WatchLife, reads: (next: number | undefined) => void): Wrong | undefined {
     let batches = 0;
     reads(this.next);
@@ -84,7 +86,7 @@ class WatchChecker {
       const found = this.take(note, life);
       if (found !== undefined) return found;
       if (note.kind === 'batch') batches++;
-      // Who has read a part of a set has nothing: it begins anew.
+      // A partly read resync counts for nothing, so the watch must resync again.
       if (batches <= life.readCount) reads(this.set === undefined ? this.next : 0);
     }
     return undefined;
@@ -93,7 +95,7 @@ class WatchChecker {
   private take(note: WatchNote, life: WatchLife): Wrong | undefined {
     switch (note.kind) {
       case 'began':
-        // Otherwise it only repeats what was asked for.
+        // For other watches this note only repeats the requested start.
         return this.next === undefined && this.watch.from === 'now'
           ? this.startAt(note.revision, life)
           : undefined;
@@ -104,7 +106,7 @@ class WatchChecker {
           ? this.takeChanges(note.batch)
           : this.takeEntries(note.batch, note.compactedRevision, life);
       case 'refused':
-        return wrong(`refused what a node said: ${note.message}`);
+        return wrong(`rejected a message from a node: ${note.message}`);
       case 'ended':
         return { id: 'unexpectedError', message: `ended with ${note.code}` };
       default:
@@ -121,23 +123,25 @@ class WatchChecker {
     this.next = this.indexBehind({ revision });
     this.through = revision;
     if (revision >= newest) return undefined;
-    return wrong(`begins behind revision ${revision}, though ${newest} was known before it was opened`);
+    return wrong(`starts after revision ${revision}, although ${newest} was known before it was opened`);
   }
 
   private takeMark(revision: number): Wrong | undefined {
     const missing = this.own[this.next ?? this.own.length];
     this.through = revision;
     if (missing === undefined || missing.revision > revision) return undefined;
-    const message = `says that everything through ${revision} was told, but not ${describe(missing)}`;
+    const message = `reports progress through ${revision}, but did not receive ${describe(missing)}`;
     return { id: 'watchMark', message };
   }
 
   private takeChanges({ revision, events, more, isFirst }: BatchSeen): Wrong | undefined {
-    // A set that was cut off does not count.
+    // An interrupted resync is discarded.
     this.set = undefined;
-    if (this.next === undefined) return wrong(`was told of revision ${revision} before it began`);
+    if (this.next === undefined) return wrong(`received revision ${revision} before it started`);
     if (isFirst === (this.own[this.next - 1]?.revision === revision)) {
-      return wrong(`was told of revision ${revision} as if ${isFirst ? 'nothing' : 'a part'} of it was told`);
+      return wrong(
+        `received a batch of revision ${revision} wrongly marked as ${isFirst ? 'its first part' : 'a continuation'}`,
+      );
     }
     for (const event of events) {
       const found = this.compare(event, revision, this.next);
@@ -150,7 +154,7 @@ class WatchChecker {
     return wrong(
       more
         ? `waits for more of revision ${revision}`
-        : `took ${revision} for whole without ${describe(next)}`,
+        : `treated revision ${revision} as complete without ${describe(next)}`,
     );
   }
 
@@ -160,17 +164,17 @@ class WatchChecker {
     const told = `revision ${event.revision}, key ${key}`;
     if (expected?.key !== key || expected.revision !== revision || event.revision !== revision) {
       const at = this.own.findIndex((fact) => fact.key === key && fact.revision === event.revision);
-      if (at < 0) return wrong(`was told of ${told}, which never was`);
+      if (at < 0) return wrong(`received ${told}, which was never written`);
       return wrong(
-        at < next ? `was told again of ${told}` : `was not told of ${describe(expected)}: ${told} came`,
+        at < next ? `received ${told} twice` : `missed ${describe(expected)}: it received ${told}`,
       );
     }
     if (!isSame(entry, expected.deleted ? undefined : expected)) {
-      return wrong(`was told of ${told} as ${shown(entry)}, not ${shown(expected)}`);
+      return wrong(`received ${told} as ${shown(entry)}, not ${shown(expected)}`);
     }
     const before = this.watch.previous ? this.timeline.at(key, revision - 1) : undefined;
     if (isSame(previous, before)) return undefined;
-    return wrong(`was told that before ${told} was ${shown(previous)}, not ${shown(before)}`);
+    return wrong(`received the previous value of ${told} as ${shown(previous)}, not ${shown(before)}`);
   }
 
   private takeEntries(batch: BatchSeen, compactedRevision: number, life: WatchLife): Wrong | undefined {
@@ -179,11 +183,12 @@ class WatchChecker {
     if (isFirst) {
       this.set = { revision, records: [] };
       if (this.next !== undefined && (reason === 'current' || compactedRevision <= this.through)) {
-        const facts = `told through ${this.through}, history is there from ${compactedRevision} on`;
-        return resync(`begins anew at ${revision} for no reason (${reason}): ${facts}`);
+        return resync(
+          `resynced at ${revision} for no reason (${reason}): it had received through ${this.through}, and history is available from ${compactedRevision}`,
+        );
       }
     }
-    if (this.set?.revision !== revision) return resync(`goes on with a set at ${revision} that never began`);
+    if (this.set?.revision !== revision) return resync(`continues a resync at ${revision} that never began`);
     for (const { entry } of events) if (entry !== undefined) this.set.records.push(entry);
     if (more) return undefined;
     const { records } = this.set;
