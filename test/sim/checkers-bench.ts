@@ -1,4 +1,4 @@
-// A bench for the checkers of the consensus: nodes made by hand, seen one after the other.
+// A fixture that shows hand-built node states to the Raft checkers, one after another.
 
 import type { Input, Output } from '../../src/raft/io.js';
 import type { Message } from '../../src/raft/messages.js';
@@ -7,10 +7,7 @@ import type { RaftView, StateMachineView } from '../../src/sim/checkers/raft/nod
 import { RaftCheckers } from '../../src/sim/checkers/raft/raft-checkers.js';
 import { Violations } from '../../src/sim/checkers/violations.js';
 
-/**
- * A node as the checkers see it. `terms`: the term of each entry of its log; `payloads`: of entries that
- * differ.
- */
+/** A fake node. `terms` has the term of each log entry, and `payloads` overrides the payloads of some. */
 export interface Fake {
   readonly role?: string;
   readonly term: number;
@@ -18,24 +15,24 @@ export interface Fake {
   readonly terms?: readonly number[];
   readonly payloads?: Readonly<Record<number, number>>;
   readonly committed?: number;
-  /** Of its log; all of it when not given. */
+  /** The durable index; the whole log by default. */
   readonly durable?: number;
   readonly applied?: number;
-  /** Of what was applied; all of it when not given. */
+  /** The durably applied index; the applied index by default. */
   readonly durablyApplied?: number;
-  /** The log begins after this; `terms` has the entries before it all the same. */
+  /** The log's base index. `terms` still includes the entries before it. */
   readonly base?: number;
   readonly catchingUp?: boolean;
   readonly inFlight?: number;
-  /** As it goes by them; `a` and `b` when not given. */
+  /** The voters in its configuration; `a` and `b` by default. */
   readonly voters?: readonly string[];
   readonly configurationIndex?: number;
-  /** Payloads of the entries that say who the members are. */
+  /** The payloads of configuration entries, by index. */
   readonly configurations?: Readonly<Record<number, Uint8Array>>;
-  /** When its timer is due; never when not given. */
+  /** Its timer deadline; never by default. */
   readonly deadlineMs?: number;
   readonly stateHashes?: Readonly<Record<number, string>>;
-  /** Of its state. */
+  /** The format level of its state. */
   readonly formatLevel?: number;
   readonly members?: StateMachineView['configuration'];
 }
@@ -47,7 +44,7 @@ export class Bench {
     electionTimeoutMsMax: 300,
   });
 
-  /** How steps leave each member. */
+  /** Each member's state after a step. */
   private readonly views = new Map<string, RaftView>();
 
   see(nodeId: string, fake: Fake, incarnation = 1): this {
@@ -55,7 +52,7 @@ export class Bench {
     return this;
   }
 
-  /** The node replaces its damaged disk, and is then as it is seen here. */
+  /** Observes the node after it has repaired its corrupt disk. */
   seeRepaired(nodeId: string, fake: Fake, incarnation: number): this {
     this.checkers.repairBegins(nodeId);
     return this.see(nodeId, fake, incarnation);
@@ -66,33 +63,33 @@ export class Bench {
     return this;
   }
 
-  /** A process of the node starts, with software that knows levels up to this. */
+  /** Starts a process that supports format levels up to `formatLevelMax`. */
   runs(nodeId: string, formatLevelMax: number): this {
     this.checkers.formatLevels.starts(nodeId, formatLevelMax);
     return this;
   }
 
-  /** A member of the node starts as it is seen here; its steps are told from now on. */
+  /** Starts a replica in this state. Its steps are checked from now on. */
   start(nodeId: string, fake: Fake): this {
     this.views.set(nodeId, viewOf(fake));
     this.checkers.replicaStarted(nodeId, viewOf(fake));
     return this;
   }
 
-  /** From now on steps leave the member as it is here. */
+  /** Sets the member's state after subsequent steps. */
   is(nodeId: string, fake: Fake): this {
     this.views.set(nodeId, viewOf(fake));
     return this;
   }
 
-  /** A step that puts out a unit with a vote, or the end of one. */
+  /** Simulates a step that starts a WAL write with a vote. */
   vote(nodeId: string, sequence: number, currentTerm: number, votedFor: string): this {
     const hardState = { currentTerm, votedFor, commitIndex: 0 };
     const persist = { term: currentTerm, index: 0, sequence };
     return this.step(nodeId, { kind: 'timeout', now: 0 }, { hardState, persist });
   }
 
-  /** The core took that step. */
+  /** Reports a Raft step. */
   step(nodeId: string, input: Input, output: Partial<Output> = {}): this {
     const view = this.views.get(nodeId) ?? viewOf({ term: 0 });
     this.checkers.stepped(nodeId, input, { ...noOutput, ...output }, view);

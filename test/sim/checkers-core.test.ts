@@ -1,5 +1,5 @@
-// The checkers that follow a core step by step, each shown a world that breaks its property, made by hand,
-// and the same world without the break.
+// Tests the checkers that follow Raft step by step, each with a hand-built violation and its valid
+// counterpart.
 
 import { describe, expect, it } from 'vitest';
 import type { Input, Persist } from '../../src/raft/io.js';
@@ -25,7 +25,7 @@ describe('the votes of a new leader', () => {
     return bench.see('a', leader).ids;
   };
 
-  it('are those of a majority, of this term, and no pre-votes', () => {
+  it('must be a majority from the current term, excluding pre-votes', () => {
     expect(elected(result('requestVoteResult', 3, true))).toEqual([]);
     expect(elected()).toEqual(['electionSafety']);
     expect(elected(result('preVoteResult', 3, true))).toEqual(['electionSafety']);
@@ -36,7 +36,7 @@ describe('the votes of a new leader', () => {
   });
 });
 
-describe('what a core takes for durable', () => {
+describe('the durable index', () => {
   const unit = (sequence: number): Persist => ({ term: 2, index: 2, sequence });
   const entry = (index: number, term: number): LogEntry => {
     return { index, term, kind: 'command', payload: new Uint8Array(0) };
@@ -49,7 +49,7 @@ describe('what a core takes for durable', () => {
       .step('a', { kind: 'timeout', now }, { persist: unit(1), entries: [entry(2, 1)], truncateSuffix: 2 })
       .step('a', { kind: 'timeout', now }, { persist: unit(2), entries: [entry(2, 2)], truncateSuffix: 2 });
 
-  it('is what its disk was given and has completed', () => {
+  it('covers only completed disk writes', () => {
     expect(replacing(1).persisted('a', 1).ids).toEqual([]);
     expect(replacing(2).persisted('a', 1).ids).toEqual(['durableLog']);
     expect(replacing(2).persisted('a', 2).ids).toEqual([]);
@@ -68,13 +68,13 @@ describe('the index of a read', () => {
       .see('b', { ...committed(3), role: 'follower' })
       .step('a', { kind: 'timeout', now }, { reads: [{ requestId: 7, readIndex }] }).ids;
 
-  it('is at least what was committed anywhere when it was asked', () => {
+  it('covers everything committed anywhere when the read was requested', () => {
     expect(answered(2, 2)).toEqual([]);
     expect(answered(3, 2)).toEqual([]);
     expect(answered(1, 2)).toEqual(['readIndex']);
   });
 
-  it('is forgotten with the member that was asked, and when the read fails', () => {
+  it('is discarded when the member restarts or the read fails', () => {
     const bench = new Bench().see('b', committed(3)).start('a', committed(1));
     bench.step('a', { kind: 'readIndex', requestId: 7, now }, { readsFailed: [7] });
     bench.step('a', { kind: 'readIndex', requestId: 8, now }).start('a', committed(1));
@@ -113,7 +113,7 @@ describe('a leader', () => {
     expect(led(timer(0), heard(200), timer(501))).toEqual(['leaderWithoutQuorum']);
   });
 
-  it('looks at its timer while it is busy, but may sleep', () => {
+  it('must run its timer while busy, but may be paused', () => {
     const busyFrom = (fromMs: number): Input[] =>
       Array.from({ length: 16 }, (_, i) => heard(fromMs + 20 * (i + 1)));
     expect(led(timer(0), ...busyFrom(0))).toEqual(['leaderUnchecked']);
@@ -125,8 +125,8 @@ describe('a leader', () => {
     expect(overloaded.ids).toEqual([]);
   });
 
-  it('may judge late when its timers are late, but not never', () => {
-    // Each timer comes 40 ms after it was due, is told to be late, and the next one is due 20 ms later.
+  it('may check its quorum late when timers are late, but not indefinitely', () => {
+    // Each timer fires 40 ms late and is flagged as late, and the next one is due 20 ms later.
     const late = (count: number): string[] => {
       const bench = new Bench().start('a', { ...leader, deadlineMs: 20 }).step('a', timer(0));
       for (let i = 1; i <= count; i++) {
@@ -139,7 +139,7 @@ describe('a leader', () => {
     expect(late(16)).toEqual(['leaderUnchecked']);
   });
 
-  it('is not kept by who asks for votes, or answers an earlier term', () => {
+  it('cannot count vote requests or responses from earlier terms as contact', () => {
     const asked = { kind: 'requestVote', from: 'b', to: 'a', term: 4, preVote: true } as unknown as Message;
     expect(led(timer(0), { kind: 'message', now: 200, message: asked }, timer(400))).toHaveLength(1);
     const late: Message = {
@@ -154,7 +154,7 @@ describe('a leader', () => {
     expect(led(timer(0), { kind: 'message', now: 200, message: late }, timer(400))).toHaveLength(1);
   });
 
-  it('has time again when it leads again', () => {
+  it('gets a new timeout when it is elected again', () => {
     const again = (...between: readonly Fake[]): Bench => {
       const bench = new Bench().start('a', leader).step('a', timer(0));
       for (const fake of between) bench.is('a', fake).step('a', timer(400));

@@ -1,4 +1,4 @@
-// The checker of format levels, shown worlds in which versions meet, and one thing is wrong.
+// Tests the format level checker with mixed-version clusters that each have one error.
 
 import { describe, expect, it } from 'vitest';
 import { Bench, type Fake } from './checkers-bench.js';
@@ -13,8 +13,8 @@ function log(levels: readonly number[], formatLevel: number): Fake {
 
 const bothNew = (): Bench => new Bench().runs('a', 2).runs('b', 2);
 
-describe('versions that meet', () => {
-  it('may stay at the older level, or be raised when all know the newer one', () => {
+describe('a mixed-version cluster', () => {
+  it('may stay at the old level, or upgrade once all members support the new one', () => {
     const older = new Bench()
       .runs('a', 1)
       .runs('b', 2)
@@ -29,16 +29,16 @@ describe('versions that meet', () => {
     ).toEqual([]);
   });
 
-  it('are not raised while a member never ran software that knows the level', () => {
+  it('must not upgrade while a member has never run software that supports the level', () => {
     expect(
       new Bench()
         .runs('a', 2)
         .runs('b', 1)
         .see('a', log([2], 1)).ids,
     ).toEqual(['formatLevel']);
-    // By its state, without an entry: as the formation or a snapshot brings it.
+    // The level comes from the state without an entry, as after a bootstrap or snapshot.
     expect(new Bench().runs('a', 2).runs('b', 1).see('a', log([], 2)).ids).toEqual(['formatLevel']);
-    // It is enough that it once ran: whoever went back has to be renewed.
+    // Having run it once is enough: a downgraded member has to be upgraded again.
     expect(
       bothNew()
         .runs('b', 1)
@@ -46,7 +46,7 @@ describe('versions that meet', () => {
     ).toEqual([]);
   });
 
-  it('never have in log or state what the software that runs does not know', () => {
+  it('never holds an entry or state that the running software does not support', () => {
     const setBack = (): Bench =>
       bothNew()
         .see('a', log([1, 2], 2))
@@ -56,7 +56,7 @@ describe('versions that meet', () => {
     expect(setBack().see('b', log([1], 2)).ids).toEqual(['formatLevel']);
   });
 
-  it('never come down again', () => {
+  it('never lowers its level', () => {
     const raised = (): Bench => bothNew().see('a', log([1, 2], 2));
     expect(raised().see('a', log([1, 2, 1], 2)).ids).toEqual([]);
     expect(raised().see('a', log([1, 2, 1], 1)).ids).toEqual(['formatLevel']);

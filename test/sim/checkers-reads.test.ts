@@ -1,4 +1,4 @@
-// The checkers of weaker reads and of leases, each shown what breaks its property, and the same without it.
+// Tests the stale read and leader lease checkers, each with a violation and its valid counterpart.
 
 import { describe, expect, it } from 'vitest';
 import { checkReadLevels } from '../../src/sim/checkers/clients/read-levels.js';
@@ -33,8 +33,8 @@ function judge(operations: readonly OperationRecord[], clockStoodMs = 0): string
   return violations.list.map(({ id }) => id);
 }
 
-describe('reads of the weaker levels', () => {
-  it('show a client no less than it was told before', () => {
+describe('stale reads', () => {
+  it('are never older than what the client has already seen', () => {
     const seen = read('c1', undefined, [0, 10], 7);
     expect(judge([seen, read('c1', serializable, [11, 12], 6)])).toEqual(['ownWrites']);
     expect(judge([seen, read('c1', serializable, [11, 12], 7)])).toEqual([]);
@@ -42,7 +42,7 @@ describe('reads of the weaker levels', () => {
     expect(judge([seen, read('c2', serializable, [11, 12], 6)])).toEqual([]);
   });
 
-  it('are no older than was asked for', () => {
+  it('respect their staleness bound', () => {
     const bounded = { kind: 'bounded', maxStalenessMs: 100 } as const;
     const seen = read('c1', undefined, [0, 10], 7);
     expect(judge([seen, read('c2', bounded, [200, 201], 6)])).toEqual(['staleness']);
@@ -52,7 +52,7 @@ describe('reads of the weaker levels', () => {
   });
 });
 
-describe('a read by a lease', () => {
+describe('a lease read', () => {
   const led = (name: string, currentTerm: number, role = 'leader') => ({ name, raft: { role, currentTerm } });
   const judgeLease = (others: readonly ReturnType<typeof led>[], leaseReads: number): string[] => {
     const violations = new Violations(() => 0);
@@ -60,7 +60,7 @@ describe('a read by a lease', () => {
     return violations.list.map(({ id }) => id);
   };
 
-  it('is answered by the only one who leads', () => {
+  it('is served only while no later leader exists', () => {
     expect(judgeLease([led('n2', 4)], 1)).toEqual(['leaseRead']);
     expect(judgeLease([led('n2', 4)], 0)).toEqual([]);
     expect(judgeLease([led('n2', 4, 'candidate')], 1)).toEqual([]);

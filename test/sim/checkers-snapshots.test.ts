@@ -1,5 +1,5 @@
-// The checkers of the consensus where logs begin after 1, members replace others in the same process, and
-// disks were damaged: what is legal then must be silent, and what is not must still be found.
+// Tests the Raft checkers with compacted logs, replicas replaced within a process, and corrupt disks. Legal
+// cases must pass, and violations must still be found.
 
 import { describe, expect, it } from 'vitest';
 import { checkReplicas } from '../../src/sim/checkers/raft/replica-equality.js';
@@ -17,8 +17,8 @@ const granted = (from: string, to: string, term: number) =>
 /** Both have three entries, of which all are committed and applied. */
 const whole: Fake = { term: 2, votedFor: 'b', terms: [1, 1, 2], committed: 3, applied: 3 };
 
-describe('logs that are cut', () => {
-  it('a prefix that the store holds may go, also over restarts', () => {
+describe('log compaction', () => {
+  it('may remove a prefix that the store holds, also across restarts', () => {
     const bench = new Bench()
       .see('b', whole)
       .see('a', whole)
@@ -29,17 +29,17 @@ describe('logs that are cut', () => {
     expect(bench.ids).toEqual([]);
   });
 
-  it('but not what the store does not hold durably', () => {
+  it('must not remove entries that are not durable in the store', () => {
     const early = { ...whole, base: 2, durablyApplied: 1 };
     expect(new Bench().see('b', whole).see('a', early).ids).toEqual(['indexOrder']);
   });
 
-  it('a log never grows at its beginning', () => {
+  it('never moves the base index back', () => {
     const bench = new Bench().see('a', { ...whole }).see('a', { ...whole, base: 2 });
     expect(bench.see('a', { ...whole, base: 1 }).ids).toContain('monotonicState');
   });
 
-  it('it begins after an entry that is committed, the very one', () => {
+  it('must leave a committed entry as the base', () => {
     const base = { ...whole, base: 3 };
     expect(new Bench().see('b', whole).see('a', base).ids).toEqual([]);
     expect(new Bench().see('a', base).ids).toContain('logMatching');
@@ -49,7 +49,7 @@ describe('logs that are cut', () => {
     expect(new Bench().see('b', whole).see('a', other).ids).toContain('stateMachineSafety');
   });
 
-  it('what follows the base is compared as ever', () => {
+  it('does not stop later entries from being compared', () => {
     const log = { ...whole, base: 2, terms: [1, 1, 2, 2] };
     expect(new Bench().see('b', { ...log, base: 0 }).see('a', log).ids).toEqual([]);
     const differs = { ...log, payloads: { 4: 9 } };
@@ -59,17 +59,17 @@ describe('logs that are cut', () => {
     expect(bench.see('a', { ...commits, terms: [1, 1, 2, 3] }).ids).toContain('stateMachineSafety');
   });
 
-  it('a new leader whose log begins after what is committed lacks nothing', () => {
+  it('does not make a new leader incomplete', () => {
     const leads = { ...whole, role: 'leader', term: 3, votedFor: 'a' };
     expect(new Bench().see('b', whole).see('a', { ...leads, base: 3 }).ids).toEqual([]);
-    // Committed before, though seen so only when the term had begun.
+    // Committed earlier, but first observed after the term had begun.
     const late = new Bench().see('b', { ...whole, term: 3, votedFor: 'a' });
     expect(late.see('a', { ...leads, base: 3 }).ids).toEqual([]);
     const short = { ...leads, base: 2, terms: [1, 1], committed: 2, applied: 2 };
     expect(new Bench().see('b', whole).see('a', short).ids).toContain('leaderCompleteness');
   });
 
-  it('the state at the base is the state of all others there', () => {
+  it('requires the state at the base index to match the other nodes', () => {
     const hashes = { 3: 'h3' };
     const bench = (hash: string): Bench =>
       new Bench()
@@ -79,7 +79,7 @@ describe('logs that are cut', () => {
     expect(bench('other').ids).toEqual(['stateMachineSafety']);
   });
 
-  it('what was applied durably is there after a restart', () => {
+  it('requires durably applied state to survive a restart', () => {
     const before = new Bench().see('a', { ...whole, durablyApplied: 2 });
     expect(before.see('a', { ...whole, committed: 2, applied: 2 }, 2).ids).toEqual([]);
     const after = new Bench().see('a', { ...whole, durablyApplied: 2 });
@@ -87,25 +87,25 @@ describe('logs that are cut', () => {
   });
 });
 
-describe('snapshots that are installed', () => {
+describe('a snapshot install', () => {
   const far: Fake = { term: 3, votedFor: 'b', terms: [1, 1, 2, 3, 3], committed: 5, applied: 5 };
   const installed = { ...far, base: 5 };
 
-  it('over a log that contradicts it, whatever of that was acknowledged', () => {
+  it('may replace a conflicting log, including acknowledged entries', () => {
     const conflicting: Fake = { term: 2, terms: [1, 1, 2, 2, 2, 2], committed: 2, applied: 2 };
     const bench = new Bench().see('b', far).see('a', conflicting).send(stored('a', 6));
     expect(bench.see('a', installed, 1.001).ids).toEqual([]);
     expect(bench.see('a', installed, 2).ids).toEqual([]);
   });
 
-  it('over a log that ends before it', () => {
+  it('may replace a log that ends before the snapshot', () => {
     const behind: Fake = { term: 2, terms: [1, 1], committed: 2, applied: 2 };
     expect(
       new Bench().see('b', far).see('a', behind).send(stored('a', 2)).see('a', installed, 1.001).ids,
     ).toEqual([]);
   });
 
-  it('"retain log entries following it": not over a log that goes on from it', () => {
+  it('"retain log entries following it": must not replace a log that continues from the snapshot', () => {
     const longer = { ...far, terms: [...(far.terms ?? []), 3] };
     const bench = new Bench()
       .see('b', longer)
@@ -118,7 +118,7 @@ describe('snapshots that are installed', () => {
 describe('members that lost their disk', () => {
   const rebuilt: Fake = { term: 2, votedFor: 'a', terms: [1], committed: 1, applied: 1, catchingUp: true };
 
-  it('may forget what they acknowledged and whom they voted for', () => {
+  it('may forget their acknowledgements and votes', () => {
     const bench = new Bench()
       .see('b', whole)
       .see('a', whole)
@@ -127,18 +127,18 @@ describe('members that lost their disk', () => {
     expect(bench.seeRepaired('a', rebuilt, 2.001).see('a', rebuilt, 3).ids).toEqual([]);
   });
 
-  it('also when the rebuilt member was not seen before it crashed again', () => {
+  it('may forget even if they crash again before being observed', () => {
     const bench = new Bench().see('b', whole).see('a', whole).send(stored('a', 3));
     expect(bench.seeRepaired('a', rebuilt, 3).ids).toEqual([]);
   });
 
-  it('also when the same happens before it has caught up', () => {
+  it('may forget again if they lose the disk before catching up', () => {
     const bench = new Bench().see('b', whole).see('a', whole).seeRepaired('a', rebuilt, 2.001);
     bench.see('a', { ...whole, votedFor: 'a', catchingUp: true }, 2.001).send(stored('a', 3));
     expect(bench.seeRepaired('a', rebuilt, 4).ids).toEqual([]);
   });
 
-  it('but not without saying so, and not what they acknowledge from then on', () => {
+  it('must report that they are catching up, and keep later acknowledgements', () => {
     const bench = (): Bench => new Bench().see('b', whole).see('a', whole).send(stored('a', 3));
     const silent = { ...rebuilt, catchingUp: false };
     expect(bench().seeRepaired('a', silent, 2.001).ids).toContain('durableAcknowledgement');
@@ -160,13 +160,13 @@ describe('members that lost their disk', () => {
     expect(caughtUp.send(granted('a', 'b', 3)).ids).toEqual([]);
   });
 
-  it('may not begin below the term of a leader that they followed', () => {
+  it('must not restart below the term of a leader that they followed', () => {
     const bench = (): Bench => new Bench().see('b', whole).see('a', whole).send(stored('a', 3));
     expect(bench().seeRepaired('a', { ...rebuilt, term: 1 }, 2.001).ids).toContain('durableVote');
     expect(bench().seeRepaired('a', rebuilt, 2.001).ids).toEqual([]);
   });
 
-  it('may not have a vote left in a term in which they voted', () => {
+  it('must not be free to vote in a term in which they voted', () => {
     const bench = new Bench()
       .see('b', whole)
       .see('a', whole)
@@ -174,7 +174,7 @@ describe('members that lost their disk', () => {
     expect(bench.seeRepaired('a', { ...rebuilt, votedFor: undefined }, 2.001).ids).toEqual(['durableVote']);
   });
 
-  it('may not vote before their disk has again all that was committed', () => {
+  it('must not vote before all committed entries are durable again', () => {
     const bench = (): Bench => new Bench().see('b', whole).see('a', whole).seeRepaired('a', rebuilt, 2.001);
     const soon = { ...rebuilt, catchingUp: false };
     expect(bench().see('a', soon, 2.001).ids).toEqual(['durableAcknowledgement']);
@@ -182,7 +182,7 @@ describe('members that lost their disk', () => {
     expect(bench().see('a', { ...whole, votedFor: 'a' }, 2.001).ids).toEqual([]);
   });
 
-  it('and never again in a term in which they voted', () => {
+  it('never vote twice in one term', () => {
     const bench = new Bench()
       .see('b', whole)
       .see('a', whole)
@@ -198,16 +198,16 @@ describe('members that lost their disk', () => {
   });
 });
 
-describe('what leaves a node', () => {
-  it('an acknowledgement of what is not durable yet', () => {
+describe('outgoing messages', () => {
+  it('must not acknowledge entries that are not durable', () => {
     const writing = { ...whole, durable: 2 };
     expect(new Bench().see('a', writing).send(stored('a', 2)).ids).toEqual([]);
     expect(new Bench().see('a', writing).send(stored('a', 3)).ids).toEqual(['durableAcknowledgement']);
-    // An answer to a leader of the past may speak of what was replaced since.
+    // A response to a former leader may refer to entries that were since replaced.
     expect(new Bench().see('a', writing).send(stored('a', 3, 1)).ids).toEqual([]);
   });
 
-  it('a vote that is not durable yet', () => {
+  it('must not carry a vote that is not durable', () => {
     const bench = (): Bench => new Bench().see('a', whole).start('a', whole).vote('a', 1, 3, 'c');
     expect(bench().send(granted('a', 'c', 3)).ids).toEqual(['durableVote']);
     expect(
@@ -215,7 +215,7 @@ describe('what leaves a node', () => {
         .persisted('a', 1)
         .send(granted('a', 'c', 3)).ids,
     ).toEqual([]);
-    // The same vote, put out again with a later commit index.
+    // The same vote, written again with a later commit index.
     expect(
       bench()
         .persisted('a', 1)
@@ -231,14 +231,14 @@ describe('what leaves a node', () => {
     expect(own.send({ kind: 'requestVote', from: 'a', to: 'b', term: 3 }).ids).toEqual(['durableVote']);
   });
 
-  it('more than may be in flight', () => {
+  it('must respect the in-flight limits', () => {
     const leads = { ...whole, role: 'leader', votedFor: 'a' };
     expect(new Bench().see('a', { ...leads, inFlight: 4 }).ids).toEqual([]);
     expect(new Bench().see('a', { ...leads, inFlight: 5 }).ids).toEqual(['bounds']);
   });
 });
 
-/** What a state machine wrote: versions, tombstones and sessions. */
+/** The records that a state machine wrote: versions, tombstones and sessions. */
 function storeRecords(): StoreRecord[] {
   const bench = new StoreBench();
   for (let i = 0; i < 8; i++) bench.run(put(`k${i % 5}`, `v${i}`));
@@ -249,7 +249,7 @@ function storeRecords(): StoreRecord[] {
   return sorted.map(([key, value]) => ({ key, value }));
 }
 
-describe('stores of replicas', () => {
+describe('the replica comparison', () => {
   const judge = (...stores: (readonly StoreRecord[])[]): string[] => {
     const violations = new Violations(() => 0);
     checkReplicas(
@@ -259,7 +259,7 @@ describe('stores of replicas', () => {
     return violations.list.map(({ id, message }) => `${id}: ${message}`);
   };
   const store = storeRecords();
-  /** The same store with the last record of a kind changed; `undefined`: without it. */
+  /** The same store with the last record of a kind changed, or removed if `change` returns `undefined`. */
   const changed = (prefix: string, change: (value: Uint8Array) => Uint8Array | undefined): StoreRecord[] => {
     const place = store.findLastIndex(({ key }) => key.startsWith(prefix));
     const record = store[place] as StoreRecord;
@@ -273,12 +273,12 @@ describe('stores of replicas', () => {
   const flip = (at: number) => (value: Uint8Array) =>
     value.map((byte, i) => (i === (at + value.length) % value.length ? byte ^ 1 : byte));
 
-  it('equal ones', () => {
+  it('accepts equal stores', () => {
     expect(store.length).toBeGreaterThan(10);
     expect(judge(store, [...store], [])).toEqual([]);
   });
 
-  it('one record that differs, at the same index', () => {
+  it('reports one differing record at the same index', () => {
     const contradiction = expect.stringContaining('replicaEquality: the hash of its tables is') as unknown;
     expect(judge(store, changed('S/', flip(-1)))).toEqual([
       contradiction,
@@ -293,7 +293,7 @@ describe('stores of replicas', () => {
     expect(judge(changed('S/', flip(-1)))).toEqual([contradiction]);
   });
 
-  it('a store that is not what it says it is', () => {
+  it('reports a store that is inconsistent with itself', () => {
     expect(judge(changed('V/', flip(-1)))).toEqual([expect.stringContaining('does not match its checksum')]);
     expect(judge(changed('L/', flip(7)))).toEqual([expect.stringContaining('the head of key')]);
     const otherHash = (value: Uint8Array): Uint8Array => {

@@ -1,4 +1,4 @@
-// The checker of watches is shown what an honest watch gives, and the same with one thing wrong.
+// Tests the watch checker with correct deliveries, and with one error at a time.
 
 import { describe, expect, it } from 'vitest';
 import type { VersionFact } from '../../src/sim/checkers/clients/timeline.js';
@@ -42,7 +42,7 @@ function eventOf(fact: VersionFact): EventSeen {
   };
 }
 
-/** What one revision did, or the changes of it at these places. */
+/** The changes of one revision, optionally only those at the given positions. */
 function changes(revision: number, subs?: readonly number[]): BatchSeen {
   const events = facts.filter((fact) => fact.revision === revision).map(eventOf);
   const told = subs === undefined ? events : events.filter((_, sub) => subs.includes(sub));
@@ -83,8 +83,8 @@ function foundAfter(notes: readonly WatchNote[], fields: Partial<WatchRecord> = 
   return foundIn([life(notes)], fields).join();
 }
 
-describe('an honest watch', () => {
-  it('of everything, or of a prefix', () => {
+describe('the checker accepts a correct watch', () => {
+  it('of all keys or of a prefix', () => {
     expect(foundAfter([...all, mark(5), mark(9)])).toBe('');
     const ofB = [2, 3].map((revision) => {
       const { events, ...batch } = changes(revision);
@@ -98,7 +98,7 @@ describe('an honest watch', () => {
     expect(foundAfter([...all.slice(0, 2), ...parts, ...all.slice(3)])).toBe('');
   });
 
-  it('that begins with what there is, or has lost its place', () => {
+  it('that starts from the current state, or resyncs after compaction', () => {
     const set = entries(4, [put(3, 'b', 2, 2)], { reason: 'current' });
     const begun = life([given(set), given(changes(5))], { place: undefined });
     expect(foundIn([begun], { from: 'current' })).toEqual([]);
@@ -106,7 +106,7 @@ describe('an honest watch', () => {
     expect(foundAfter(lost)).toBe('');
   });
 
-  it('that goes on in another process from what was read', () => {
+  it('that resumes in another process from its read position', () => {
     const first = life(all.slice(0, 3), { readCount: 2 });
     expect(foundIn([first, life(all.slice(2), { place: { revision: 2 } })])).toEqual([]);
     const inPart = life([...all.slice(0, 2), given(changes(3, [0]))], { readCount: 3 });
@@ -115,10 +115,10 @@ describe('an honest watch', () => {
   });
 });
 
-describe('a watch that', () => {
+describe('the checker reports a watch that', () => {
   const missing = /^watchEvents: process 1 of the watch of \*: /;
 
-  it('leaves something out, or tells it twice, or in another order', () => {
+  it('omits, duplicates or reorders an event', () => {
     expect(foundAfter([...all.slice(0, 1), ...all.slice(2)])).toMatch(/missed revision 2, key b: .*3, key a/);
     expect(foundAfter([...all.slice(0, 2), ...all.slice(1)])).toMatch(
       /revision 2 wrongly marked as its first part/,
@@ -129,7 +129,7 @@ describe('a watch that', () => {
     expect(foundAfter([...all.slice(0, 2), turned])).toMatch(missing);
   });
 
-  it('tells what never was', () => {
+  it('delivers an event that never happened', () => {
     const { events, ...batch } = changes(1);
     const [first] = events as [EventSeen];
     const with_ = (event: Partial<EventSeen>): string =>
@@ -140,14 +140,14 @@ describe('a watch that', () => {
     expect(with_({ previous: seen(put(1, 'a')) })).toMatch(/previous value of revision 1, key a as a = a@1/);
   });
 
-  it('has no previous values, or some that nobody asked for', () => {
+  it('omits previous values, or delivers unrequested ones', () => {
     const { events, ...batch } = changes(3);
     const without = events.map((event) => ({ ...event, previous: undefined }));
     expect(foundAfter([...all.slice(0, 2), given({ ...batch, events: without })])).toMatch(missing);
     expect(foundAfter(all, { previous: false })).toMatch(/previous value of revision 3, key a as a = a@1/);
   });
 
-  it('tears a revision apart', () => {
+  it('delivers an incomplete revision', () => {
     const torn = given({ ...changes(3, [0]), more: false });
     expect(foundAfter([...all.slice(0, 2), torn])).toMatch(
       /treated revision 3 as complete without revision 3, key b/,
@@ -156,7 +156,7 @@ describe('a watch that', () => {
     expect(foundAfter([...all.slice(0, 1), endless])).toMatch(/waits for more of revision 2/);
   });
 
-  it('says that more was told than was', () => {
+  it('reports progress past undelivered events', () => {
     expect(foundAfter([...all.slice(0, 1), mark(2)])).toMatch(
       /^watchMark: .*progress through 2, but did not receive/,
     );
@@ -164,7 +164,7 @@ describe('a watch that', () => {
     expect(foundAfter([...all.slice(0, 2), part, mark(3)])).toMatch(/^watchMark: /);
   });
 
-  it('begins anew without need, or with something else than there is', () => {
+  it('resyncs needlessly, or with the wrong state', () => {
     const state = [put(3, 'b', 2, 2)];
     const [one, two] = all as [WatchNote, WatchNote];
     expect(foundAfter([one, two, given(entries(4, state), 2)])).toMatch(/^watchResync: .*for no reason/);
@@ -174,19 +174,19 @@ describe('a watch that', () => {
     expect(foundAfter([one, given(entries(4, state, { isFirst: false }), 3)])).toMatch(/that never began/);
   });
 
-  it('begins before what was known when it was opened', () => {
+  it('starts before a revision that was known when it was opened', () => {
     const late = life([{ kind: 'began', revision: 3 }], { place: undefined, openedUs: 3 });
     expect(foundIn([late], { from: 'now' }).join()).toMatch(/starts after revision 3, although 4 was known/);
     expect(foundIn([{ ...late, openedUs: 1 }], { from: 'now' })).toEqual([]);
   });
 
-  it('goes on in another process elsewhere than its reader was', () => {
+  it('resumes in another process at the wrong position', () => {
     const first = life(all.slice(0, 3), { readCount: 2 });
     const found = foundIn([first, life(all.slice(3), { place: { revision: 3 } })]).join();
     expect(found).toMatch(/process 2 .*resumes after revision 3.*next unread event is revision 3, key a/);
   });
 
-  it('ends, or hears what its client refuses', () => {
+  it('ends, or receives a message that its client rejects', () => {
     expect(foundAfter([{ kind: 'refused', message: 'revision 2 after 3' }])).toMatch(/revision 2 after 3/);
     expect(foundAfter([{ kind: 'ended', code: 'INTERNAL' }])).toMatch(/^unexpectedError: .*INTERNAL/);
   });

@@ -1,5 +1,5 @@
-// A checker that has never been seen failing is not known to work: each is shown a world that breaks its
-// property, made by hand, and the same world without the break.
+// Shows each checker a hand-built violation and its valid counterpart. A checker that has never failed is not
+// known to work.
 
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../src/raft/messages.js';
@@ -10,8 +10,8 @@ import { checkHistory } from '../../src/sim/checkers/clients/witness.js';
 import type { OperationCall, OperationRecord, OperationResult } from '../../src/sim/history/history.js';
 import { Bench, type Fake } from './checkers-bench.js';
 
-describe('consensus', () => {
-  it('a healthy history breaks nothing', () => {
+describe('the Raft checkers', () => {
+  it('accept a healthy history', () => {
     const bench = new Bench()
       .see('a', { term: 1, votedFor: 'a', terms: [1] })
       .see('a', { role: 'leader', term: 1, votedFor: 'a', terms: [1, 1], committed: 1 })
@@ -23,14 +23,14 @@ describe('consensus', () => {
     expect(bench.checkers.elections.electionCount).toBe(2);
   });
 
-  it('two leaders of one term, also the same node after a restart', () => {
+  it('report two leaders in one term, including the same node after a restart', () => {
     const leader: Fake = { role: 'leader', term: 3, votedFor: 'a' };
     expect(new Bench().see('a', leader).see('b', leader).ids).toContain('electionSafety');
     expect(new Bench().see('a', leader).see('a', leader, 2).ids).toContain('electionSafety');
     expect(new Bench().see('a', leader).see('b', { ...leader, term: 4 }).ids).toEqual([]);
   });
 
-  it('a leader that removes entries of its own', () => {
+  it('report a leader that truncates its log', () => {
     const leader: Fake = { role: 'leader', term: 3, votedFor: 'a', terms: [1, 3, 3] };
     expect(new Bench().see('a', leader).see('a', { ...leader, terms: [1, 3] }).ids).toContain(
       'leaderAppendOnly',
@@ -39,7 +39,7 @@ describe('consensus', () => {
     expect(new Bench().see('a', follower).see('a', { term: 3, terms: [1, 3] }).ids).toEqual([]);
   });
 
-  it('logs that differ at or below an entry that they share', () => {
+  it('report logs that differ at or below a shared entry', () => {
     const log: Fake = { term: 2, terms: [1, 1, 2] };
     expect(new Bench().see('a', log).see('b', { ...log, payloads: { 3: 9 } }).ids).toContain('logMatching');
     expect(new Bench().see('a', log).see('b', { ...log, payloads: { 1: 9 } }).ids).toContain('logMatching');
@@ -47,18 +47,18 @@ describe('consensus', () => {
     expect(new Bench().see('a', { term: 2, terms: [2, 1] }).ids).toContain('logMatching');
   });
 
-  it('a new leader without a committed entry', () => {
+  it('report a new leader that lacks a committed entry', () => {
     const committed: Fake = { role: 'leader', term: 2, votedFor: 'a', terms: [2, 2], committed: 2 };
     const lacking: Fake = { role: 'leader', term: 3, votedFor: 'b', terms: [2] };
     expect(new Bench().see('a', committed).see('b', lacking).ids).toContain('leaderCompleteness');
     const holding = { ...lacking, terms: [2, 2] };
     expect(new Bench().see('a', committed).see('b', holding).ids).toEqual([]);
-    // Late to learn that it was elected, in a term before the one in which the entries were committed.
+    // It learns late that it was elected, in a term before the one that committed the entries.
     const late: Fake = { role: 'leader', term: 1, votedFor: 'c', terms: [] };
     expect(new Bench().see('a', committed).see('c', late).ids).toEqual([]);
   });
 
-  it('different entries committed at one index, and states that differ after one', () => {
+  it('report different committed entries or states at one index', () => {
     const a: Fake = { term: 2, terms: [1], committed: 1, applied: 1, stateHashes: { 1: 'x' } };
     expect(new Bench().see('a', a).see('b', { ...a, terms: [2] }).ids).toContain('stateMachineSafety');
     expect(new Bench().see('a', a).see('b', { ...a, stateHashes: { 1: 'y' } }).ids).toContain(
@@ -70,13 +70,13 @@ describe('consensus', () => {
     expect(new Bench().see('a', a).see('b', a).ids).toEqual([]);
   });
 
-  it('a committed entry that is removed', () => {
+  it('report the removal of a committed entry', () => {
     const before: Fake = { term: 2, terms: [1, 1], committed: 2 };
     const ids = new Bench().see('a', before).see('a', { term: 3, terms: [1, 3], committed: 2 }).ids;
     expect(ids).toContain('stateMachineSafety');
   });
 
-  it('an entry of an earlier term committed by counting', () => {
+  it('report an entry of an earlier term that is committed by counting replicas', () => {
     const leader: Fake = { role: 'leader', term: 4, votedFor: 'a', terms: [1, 2, 4], committed: 1 };
     const follower: Fake = { term: 4, terms: [1, 2, 4] };
     const bench = (): Bench => new Bench().see('a', leader).see('b', follower);
@@ -84,7 +84,7 @@ describe('consensus', () => {
     expect(bench().see('a', { ...leader, committed: 3 }).ids).toEqual([]);
   });
 
-  it('an entry committed that is not on the disks of a majority', () => {
+  it('report a committed entry that is not durable on a majority', () => {
     const leader: Fake = { role: 'leader', term: 1, votedFor: 'a', terms: [1, 1], committed: 1 };
     const follower: Fake = { term: 1, terms: [1, 1] };
     const commit = (ownDurable: number, other: Fake, acknowledged = false): string[] => {
@@ -108,7 +108,7 @@ describe('consensus', () => {
     expect(commit(2, { ...follower, terms: [1] })).toEqual(['durableCommit']);
   });
 
-  it('terms and indexes that fall, a vote that changes within a term, and indexes out of order', () => {
+  it('report decreasing terms and indexes, a changed vote, and indexes out of order', () => {
     const node: Fake = { term: 5, votedFor: 'a', terms: [1, 1, 1], committed: 2, applied: 1 };
     expect(new Bench().see('a', node).see('a', { ...node, term: 4 }).ids).toContain('monotonicState');
     expect(new Bench().see('a', node).see('a', { ...node, committed: 1 }).ids).toContain('monotonicState');
@@ -125,7 +125,7 @@ describe('consensus', () => {
     expect(new Bench().see('a', node).see('a', behind, 2).ids).toEqual(['monotonicState']);
   });
 
-  it('promises that a crash undid: terms, votes, acknowledgements', () => {
+  it('report terms, votes and acknowledgements lost in a crash', () => {
     const node: Fake = { term: 2, votedFor: 'b', terms: [1, 1] };
     const granted = {
       kind: 'requestVoteResult',
@@ -238,10 +238,10 @@ function judge(facts: readonly VersionFact[], ...operations: OperationRecord[]):
   return violations.list.map(({ id }) => id);
 }
 
-describe('what clients were told', () => {
+describe('the response checkers', () => {
   const facts = [fact(1, 'x', 'v1'), fact(2, 'y', 'v2'), fact(3, 'x', undefined)];
 
-  it('a truthful history breaks nothing', () => {
+  it('accept a correct history', () => {
     const range: OperationCall = { kind: 'range', start: '', limit: 10 };
     const ids = judge(
       facts,
@@ -257,31 +257,31 @@ describe('what clients were told', () => {
     expect(ids).toEqual([]);
   });
 
-  it('an acknowledged write that is not there, or there under another revision', () => {
+  it('report an acknowledged write that is missing or at another revision', () => {
     expect(judge(facts, operation(0, 1, put('x', 'v9'), ok(1)))).toContain('acknowledgedWriteLost');
     expect(judge(facts, operation(0, 1, put('x', 'v1'), ok(2)))).toContain('acknowledgedWriteLost');
     expect(judge(facts, operation(0, 1, remove('y'), ok(3, 1)))).toContain('acknowledgedWriteLost');
   });
 
-  it('a write that took place twice, whatever the client was told', () => {
+  it('report a write applied twice, whatever its response', () => {
     const twice = [fact(1, 'x', 'v1'), fact(2, 'x', 'v1', 1, 2)];
     expect(judge(twice, operation(0, 1, put('x', 'v1'), ok(1)))).toContain('appliedTwice');
     expect(judge(twice, operation(0, 1, put('x', 'v1'), failed('unknown')))).toContain('appliedTwice');
   });
 
-  it('a failure without effect that had one', () => {
+  it('report a write that took effect despite a definite failure', () => {
     expect(judge(facts, operation(0, 1, put('x', 'v1'), failed('none')))).toContain('falseFailure');
     expect(judge(facts, operation(0, 1, put('x', 'v1', 7), conflict(1)))).toContain('falseFailure');
   });
 
-  it('revisions that skip, versions that do not follow, and one revision for two writes', () => {
+  it('report revision gaps, wrong versions, and two writes with one revision', () => {
     expect(judge([fact(1, 'x', 'v1'), fact(3, 'x', 'v2', 1, 2)])).toContain('revisionSequence');
     expect(judge([fact(1, 'x', 'v1'), fact(2, 'x', 'v2', 2, 1)])).toContain('revisionSequence');
     const both = [operation(0, 9, remove('x'), ok(3, 1)), operation(0, 9, remove('x'), ok(3, 1))];
     expect(judge(facts, ...both)).toContain('revisionSequence');
   });
 
-  it('reads that do not fit the revision they name', () => {
+  it('report reads that do not match their revision', () => {
     expect(judge(facts, operation(0, 1, get('x'), read(3, ['x', 'v1', 1])))).toContain('readValue');
     expect(judge(facts, operation(0, 1, get('x'), read(2)))).toContain('readValue');
     const range: OperationCall = { kind: 'range', start: '', limit: 10 };
@@ -289,13 +289,13 @@ describe('what clients were told', () => {
     expect(judge(facts, operation(0, 1, remove('x'), ok(2, 0)))).toContain('readValue');
   });
 
-  it('conditions judged wrongly, both ways', () => {
+  it('report conditions that wrongly passed or failed', () => {
     expect(judge(facts, operation(0, 1, put('y', 'v2', 5), ok(2)))).toContain('conditionJudged');
     expect(judge(facts, operation(0, 1, put('y', 'v9', 2), conflict(3)))).toContain('conditionJudged');
     expect(judge(facts, operation(0, 1, put('y', 'v9'), conflict(3)))).toContain('conditionJudged');
   });
 
-  it('requests that are answered late, never, or with an error that nothing explains', () => {
+  it('report late or missing responses, and unexpected errors', () => {
     const late = operation(0, 1_060_000, get('x'), read(3));
     expect(judge(facts, late)).toContain('deadline');
     expect(judge(facts, { ...late, returnedUs: undefined, result: undefined })).toContain('deadline');
@@ -304,7 +304,7 @@ describe('what clients were told', () => {
     expect(judge(facts, operation(0, 1, get('x'), odd))).toContain('unexpectedError');
   });
 
-  it('answers that go back in time', () => {
+  it('report responses that go back in time', () => {
     const write = operation(0, 10, put('y', 'v2'), ok(2));
     expect(judge(facts, write, operation(11, 20, get('x'), read(1, ['x', 'v1', 1])))).toContain(
       'realTimeOrder',
@@ -315,7 +315,7 @@ describe('what clients were told', () => {
   });
 });
 
-describe('the same, seen by the black box', () => {
+describe('the black-box checker', () => {
   const range: OperationCall = { kind: 'range', start: '', limit: 10 };
   const opinion = (...operations: OperationRecord[]): string[] => {
     const violations = new Violations(() => 0);
@@ -332,7 +332,7 @@ describe('the same, seen by the black box', () => {
     operation(31, 40, remove('x', 1), ok(3, 1)),
   ];
 
-  it('a truthful history', () => {
+  it('accepts a correct history', () => {
     const seen = read(2, ['x', 'v1', 1], ['y', 'v2', 2]);
     expect(
       opinion(
@@ -348,7 +348,7 @@ describe('the same, seen by the black box', () => {
     ).toEqual([]);
   });
 
-  it('reads of the past, a lost write in a range, conditions that did not hold', () => {
+  it('reports stale reads, a write missing from a range, and false conditions', () => {
     expect(opinion(...writes, operation(51, 60, get('x'), read(3, ['x', 'v1', 1])))).toEqual([
       expect.stringContaining('linearizability key x: get by c1 returned "v1"'),
     ]);

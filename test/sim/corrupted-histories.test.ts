@@ -1,5 +1,5 @@
-// What the checkers of history files find and what they leave alone: honest histories, every kind of lie, and
-// small histories against a judge that tries everything.
+// Tests the history file checkers on correct histories, on every kind of injected error, and against a
+// brute-force model.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -29,7 +29,7 @@ function honestHistory(prng: Prng, options: ClientOptions): HistoryOperation[] {
   return serve(drawIntents(prng, options), new Store(), options.isTerse);
 }
 
-/** What the judges say; empty: nothing is wrong. */
+/** The checkers' findings; empty if the history passes. */
 function complaints(operations: readonly HistoryOperation[]): string[] {
   const found = checkLinearizability(operations);
   const box = found.result === 'violation' ? [`linearizability: ${found.explanation}`] : [];
@@ -37,8 +37,8 @@ function complaints(operations: readonly HistoryOperation[]): string[] {
   return [...box, ...findings.map(({ id, message }) => `${id}: ${message}`)];
 }
 
-describe('honest histories', () => {
-  it.each([1, 2, 3])('with all that clients do, 600 of them: no complaint, seed %i', (seed) => {
+describe('correct histories', () => {
+  it.each([1, 2, 3])('600 with every kind of operation pass, seed %i', (seed) => {
     const prng = new Prng(seed);
     const seen = { unknown: 0, again: 0, refused: 0, sweeps: 0 };
     for (let i = 0; i < 600; i++) {
@@ -54,7 +54,7 @@ describe('honest histories', () => {
   });
 });
 
-describe('one lie in an honest history', () => {
+describe('one error in a correct history', () => {
   const names = Object.keys(corruptions) as CorruptionName[];
 
   it.each(names)('%s: found 20 times of 20', (name) => {
@@ -68,7 +68,7 @@ describe('one lie in an honest history', () => {
   });
 });
 
-/** One answer is another one's, or has a number or a value that is a little different. */
+/** Replaces one response with another operation's, or slightly changes one of its numbers or values. */
 function withOtherAnswer(operations: readonly HistoryOperation[], prng: Prng): HistoryOperation[] {
   const told = operations.filter(({ out }) => Object.keys(out).length > 1);
   if (told.length === 0) return [...operations];
@@ -87,8 +87,8 @@ function withOtherAnswer(operations: readonly HistoryOperation[], prng: Prng): H
   return operations.map((one) => (one === changed ? { ...one, out: other } : one));
 }
 
-describe('against a judge that tries every order and every revision', () => {
-  it.each([1, 2])('small histories with one other answer, seed %i', (seed) => {
+describe('compared with a model that tries every order and revision', () => {
+  it.each([1, 2])('small histories with one altered response, seed %i', (seed) => {
     const prng = new Prng(seed);
     const verdicts = { possible: 0, found: 0, missed: 0 };
     for (let i = 0; i < 2_500; i++) {
@@ -103,7 +103,7 @@ describe('against a judge that tries every order and every revision', () => {
     }
     expect(verdicts.possible).toBeGreaterThan(500);
     expect(verdicts.found).toBeGreaterThan(500);
-    // Excused by writes of unknown outcome that cannot have done it after all.
+    // Missed cases are excused by unknown writes that cannot actually explain them.
     expect(verdicts.missed).toBeLessThan(verdicts.found / 100);
   });
 });

@@ -1,11 +1,11 @@
-// Lies of a store, by kind, each told in one place of an otherwise honest history. The place is one where no
-// write of unknown outcome can excuse it: of a key that has none.
+// Injects one store error of each kind into a correct history. It uses a key without unknown writes, which
+// could otherwise excuse the error.
 
 import type { Prng } from '../../src/base/prng.js';
 import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/file.js';
 import { type ClientOptions, drawIntents, type Intent, serve, Store } from './faulty-store.js';
 
-/** `undefined`: these clients give no occasion for it. */
+/** Returns `undefined` if these clients offer no suitable operation. */
 type Corruption = (
   clients: readonly Intent[],
   prng: Prng,
@@ -26,7 +26,7 @@ function sureKeys(clients: readonly Intent[]): Set<string> {
   return all;
 }
 
-/** Other answers than the true ones, drawn from what `change` finds for each operation. */
+/** Alters responses, picking from the candidates that `change` returns for each operation. */
 function edit(change: (one: HistoryOperation, all: readonly HistoryOperation[]) => Answers): Corruption {
   return (clients, prng, isTerse) => {
     const keys = sureKeys(clients);
@@ -39,7 +39,7 @@ function edit(change: (one: HistoryOperation, all: readonly HistoryOperation[]) 
   };
 }
 
-/** A read of something with no write of its key beside it: there is one right answer. */
+/** Whether a read has no concurrent write to its key, and so has only one correct result. */
 function isCertain(read: HistoryOperation, all: readonly HistoryOperation[]): boolean {
   const isAlone = all.every(
     (one) => one.op === 'get' || !keysOf(one).includes(read.k) || isBefore(one, read) || isBefore(read, one),
@@ -54,8 +54,8 @@ function otherReads(read: HistoryOperation, all: readonly HistoryOperation[]): H
 }
 
 /**
- * A store that goes wrong in one put. `isOccasion`: what comes next on the key, in the store's order, shows
- * it or hides it as it should.
+ * A store that mishandles one put. `isOccasion` picks a put whose following operations expose or hide the
+ * error as intended.
  */
 function fault(
   goWrong: (store: Store, put: (other?: string) => Told, key: string) => Told,
@@ -82,12 +82,12 @@ function fault(
 
 type Told = ReturnType<Store['put']>;
 
-/** The next one looks, when the put is over and no other write has begun. */
+/** The next operation reads, after the put has returned and before another write starts. */
 const isSeen = (put: HistoryOperation, [next, ...others]: readonly HistoryOperation[]): boolean =>
   next?.op === 'get' &&
   isBefore(put, next) &&
   others.every((other) => other.op === 'get' || isBefore(next, other));
-/** The next one writes over it without a look; only after that somebody reads. */
+/** The next operation overwrites the put blindly, and only then is the key read. */
 const isCovered = (_put: HistoryOperation, [next, after]: readonly HistoryOperation[]): boolean =>
   next?.op === 'put' && next.out.st === 'ok' && after?.op === 'get';
 
@@ -122,7 +122,7 @@ export const corruptions = {
   }),
   lostWriteSeen: fault(lose, isSeen),
   lostWriteUnseen: fault(lose, isCovered),
-  /** What was there before is written once more, over the newer one. */
+  /** The previous value is written again, over the newer one. */
   appliedTwiceSeen: fault((store, put, key) => {
     const before = store.at(key).value;
     const told = put();
@@ -156,7 +156,7 @@ export const corruptions = {
   deleteToldAsNothing: edit((one) =>
     one.op === 'delete' && (one.out.n ?? 0) > 0 ? [[one, { ...one.out, n: 0 }]] : [],
   ),
-  /** Two writes of different keys, one after the other, have each other's revisions wherever one is told. */
+  /** Swaps the revisions of two consecutive writes to different keys, in every response. */
   revisionsAgainstTime: edit((first, all) => {
     const rev = first.out.rev ?? 0;
     const second = all.find((one) => isPut(one) && one.out.rev === rev + 1);
@@ -176,7 +176,7 @@ export const corruptions = {
 
 export type CorruptionName = keyof typeof corruptions;
 
-/** The first history from a seed on that gives occasion. */
+/** The first history, from a given seed on, that has a suitable operation. */
 export function corruptedHistory(
   name: CorruptionName,
   prng: Prng,

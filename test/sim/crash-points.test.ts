@@ -1,6 +1,5 @@
-// A node with little to do is killed just before each of its effects in turn, starts on what the page cache
-// kept, and loses power before it has written much more: what it acknowledged from the page cache alone
-// would be gone.
+// Kills a mostly idle node just before each of its effects in turn. It restarts from the page cache and soon
+// loses power, which would lose anything that it acknowledged without syncing.
 
 import { expect, it } from 'vitest';
 import type { Fault } from '../../src/sim/plan/faults.js';
@@ -27,7 +26,7 @@ function planAt(node: number, afterEffects: number): Plan {
   return { ...quiet, machines, conditions, disk, clients, operations };
 }
 
-it('what was acknowledged survives a kill before each effect and a loss of power soon after', () => {
+it('acknowledged writes survive a kill before each effect followed by a power loss', () => {
   let kills = 0;
   for (const node of [0, 1, 2]) {
     for (let afterEffects = 1; afterEffects <= 6; afterEffects++) {
@@ -40,7 +39,7 @@ it('what was acknowledged survives a kill before each effect and a loss of power
   expect(kills).toBeGreaterThan(12);
 });
 
-/** The node is killed while it becomes a member, and loses power before an effect of its next start. */
+/** The node is killed during bootstrap, and loses power before an effect of its next start. */
 function bornTwice(killed: number, powerLost: number): Plan {
   const fate = { unsynced: 'none', entries: 'none' } as const;
   const times = { atMs: 101, node: 0, downMs: 5, machine: 'kill', afterEffects: killed } as const;
@@ -49,7 +48,7 @@ function bornTwice(killed: number, powerLost: number): Plan {
   return { ...plan, machines: plan.machines.map((machine) => ({ ...machine, startAtMs: 100 })) };
 }
 
-it('a member that is being made takes nothing for durable that an earlier process left', () => {
+it('a bootstrapping member does not assume that files from an earlier process are durable', () => {
   let kills = 0;
   for (let killed = 1; killed <= 24; killed++) {
     for (let powerLost = 1; powerLost <= 16; powerLost++) {

@@ -1,5 +1,5 @@
-// Damage that no crash does: what it changes on a disk, what it must leave alone, and what nodes do about it,
-// in plans made by hand.
+// Tests injected disk corruption: what it changes, what it must spare, and how nodes react in hand-written
+// plans.
 
 import { describe, expect, it } from 'vitest';
 import type { Disk, DiskFile } from '../../src/base/env.js';
@@ -27,7 +27,7 @@ function diskWith(more: Partial<DiskTimes> = {}) {
   return { scheduler, machine, stores, disk };
 }
 
-/** A file of ten blocks of 1,000 bytes, each synced by itself. */
+/** A file of ten blocks of 1,000 bytes, each synced separately. */
 function fileOfTen(disk: Disk): DiskFile {
   const file = disk.openSync('log', { create: true });
   for (let i = 0; i < 10; i++) {
@@ -39,7 +39,7 @@ function fileOfTen(disk: Disk): DiskFile {
 }
 
 describe('a disk', () => {
-  it('loses one bit, never of what was synced last, also on the platter', () => {
+  it('has one durable bit flipped, never in the most recently synced data', () => {
     for (let i = 0; i <= 20; i++) {
       const { machine, stores, disk } = diskWith();
       const before = fileOfTen(disk).readSync(0, 10_000);
@@ -52,7 +52,7 @@ describe('a disk', () => {
     }
   });
 
-  it('has a unit in the wrong place, and not in its own', () => {
+  it('has a sector written to the wrong location', () => {
     const { machine, stores, disk } = diskWith();
     fileOfTen(disk);
     const words = damageDisk('misdirected', 0.1, machine, stores)?.words ?? '';
@@ -65,7 +65,7 @@ describe('a disk', () => {
     expect(after.readSync(to, 512)).toEqual(new Uint8Array([...filled(488, 1), ...filled(24, 2)]));
   });
 
-  it('has nothing to damage while everything on it is new', () => {
+  it('is not corrupted while all its data is new', () => {
     const { machine, stores, disk } = diskWith();
     disk.openSync('log', { create: true }).writeSync(0, filled(1_000, 1));
     for (const damage of ['bitFlip', 'misdirected', 'storeOpen', 'storeValue'] as const) {
@@ -73,7 +73,7 @@ describe('a disk', () => {
     }
   });
 
-  it('is empty, or what it was when a copy was made', () => {
+  it('can be wiped or rolled back to a copy', () => {
     const { machine, stores, disk } = diskWith();
     const file = fileOfTen(disk);
     const copy = machine.copy();
@@ -86,7 +86,7 @@ describe('a disk', () => {
     expect(disk.openSync('log', { create: false }).sizeSync()).toBe(10_000);
   });
 
-  it('may keep a part of a unit, or a length without its bytes', () => {
+  it('may keep a partial sector, or a file size without its data', () => {
     const sizes = new Set<number>();
     let zeroTails = 0;
     for (let seed = 1; seed <= 200; seed++) {
@@ -127,7 +127,7 @@ describe('a disk', () => {
     expect(file.readSync(0, 100)).toEqual(new Uint8Array([...filled(50, 2), ...filled(50, 1)]));
   });
 
-  it('is late now and then', () => {
+  it('has occasional latency spikes', () => {
     const { scheduler, machine, disk } = diskWith();
     const file = fileOfTen(disk);
     machine.spikes = { chance: 0.5, spikeUs: 100_000 };
@@ -143,7 +143,7 @@ describe('a disk', () => {
   });
 });
 
-/** Three nodes, a client that writes all the time, and the disk of n2 damaged in the middle of it. */
+/** Runs three nodes and a client that writes constantly, and corrupts the disk of n2 midway. */
 function runDamaged(damages: readonly DamageKind[], more: Partial<Plan> = {}): SimulationResult {
   const faults = damages.map((damage, i): Fault => {
     const position = 0.3 + 0.1 * i;
@@ -159,7 +159,7 @@ function runDamaged(damages: readonly DamageKind[], more: Partial<Plan> = {}): S
 }
 
 describe('a member', () => {
-  it('whose log or store is damaged refills itself from the others and votes again', () => {
+  it('with a corrupt log or store repairs itself from its peers and votes again', () => {
     for (const damage of ['bitFlip', 'misdirected', 'storeOpen'] as const) {
       const { violations, coverage } = runDamaged([damage]);
       expect(violations, damage).toEqual([]);
@@ -171,29 +171,29 @@ describe('a member', () => {
     }
   });
 
-  it('is damaged again and again, and comes back each time', () => {
+  it('recovers from repeated corruption', () => {
     const { violations, coverage } = runDamaged(['storeOpen', 'bitFlip', 'storeOpen']);
     expect(violations).toEqual([]);
     expect(coverage['member votes again']).toBeGreaterThan(1);
   });
 
-  it('with a rotten value never shows it', () => {
+  it('never returns a corrupt value', () => {
     const { violations, coverage } = runDamaged(['storeValue', 'storeValue']);
     expect(violations).toEqual([]);
     expect(coverage['damage: storeValue']).toBe(2);
   });
 
-  // This and the next: an empty or an old folder under the id of a member (etcd#13509, etcd#10817).
-  it('whose disk was wiped stops for good, and the others go on', () => {
+  // This test and the next cover an empty or outdated directory under a member's id (etcd#13509, etcd#10817).
+  it('with a wiped disk stops permanently, and the others continue', () => {
     const core = { nodes: [0, 2], others: [{ node: 1, state: 'sick' }] } as const;
     const { violations, coverage } = runDamaged(['wipe'], { core });
     expect(violations).toEqual([]);
     expect(coverage['stopped without its identity']).toBe(1);
-    // That this is demanded shows when it is asked to come to rest with the others all the same.
+    // Requiring it to converge with the others fails, which shows that it really stopped.
     expect(runDamaged(['wipe']).violations).toMatchObject([{ id: 'availability' }]);
   });
 
-  it('whose disk is that of an earlier time notices, refills itself and is as good as new', () => {
+  it('with a rolled-back disk detects that and repairs itself', () => {
     const fault: Fault = { kind: 'rollback', atMs: 2_500, node: 0, backAtMs: 5_000, downMs: 100 };
     const { violations, coverage } = runDamaged([], { faults: [fault] });
     expect(violations).toEqual([]);

@@ -9,7 +9,8 @@ import { runSimulation, type SimulationOptions, type SimulationResult } from '..
 const plan = planOf(3, { safetyMs: 2_000, healMs: 15_000, nodes: 3, families: [] });
 
 /**
- * A simulator that counts to `events`; from run number `differsFrom` on the event at `at` has other bytes.
+ * A fake simulator that runs `events` events. From run `differsFrom` on, the event at `at` has different
+ * bytes.
  */
 function fakeRun(events: number, at: number, differsFrom: number) {
   let runs = 0;
@@ -33,7 +34,7 @@ describe('two runs of one plan', () => {
     expect(findDivergence(plan, runSimulation(plan))).toBeUndefined();
   });
 
-  it.each([1, 63, 64, 65, 4_000, 99_999, 100_000])('that part at event %i are told apart there', (at) => {
+  it.each([1, 63, 64, 65, 4_000, 99_999, 100_000])('that diverge at event %i are reported there', (at) => {
     const run = fakeRun(100_000, at, 1);
     const divergence = findDivergence(plan, run(plan, {}), run);
     expect(divergence?.eventsEqual).toBe(at - 1);
@@ -42,7 +43,7 @@ describe('two runs of one plan', () => {
     expect(divergence?.hashes[0]).not.toBe(divergence?.hashes[1]);
   });
 
-  it('that part once and never again are still told apart', () => {
+  it('that diverge only once are still reported', () => {
     let runs = 0;
     const run = fakeRun(1_000, 500, 1e9);
     const strange = (given: unknown, options: SimulationOptions): SimulationResult => {

@@ -1,5 +1,5 @@
-// The virtual disk and store promise what the real ones do, and no more: what was synced is there after any
-// crash, what was not may be lost, torn or kept, and names need a sync of their own.
+// Tests that the virtual disk and store give exactly the real guarantees. Synced data survives any crash,
+// unsynced data may be lost, torn or kept, and directory entries need their own sync.
 
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
@@ -63,7 +63,7 @@ const power = (unsynced: UnsyncedFate, entries: EntryFate = 'all'): DiskCrash =>
 const filled = (length: number, byte: number): Uint8Array => new Uint8Array(length).fill(byte);
 
 describe('files', () => {
-  it('keep what was synced and lose what was not, when fate keeps nothing', () => {
+  it('keep synced data and lose unsynced data in the worst power loss', () => {
     const bench = new Bench();
     const file = bench.durableFile('a', filled(2_000, 1));
     file.writeSync(500, filled(3_000, 2));
@@ -90,7 +90,7 @@ describe('files', () => {
     expect(bench.read('a')).toEqual(filled(100, 2));
   });
 
-  it('tear unsynced writes only at units, each unit holding a state it went through', () => {
+  it('tear unsynced writes only at sector boundaries, each sector holding one of its past states', () => {
     const fates = new Set<string>();
     fc.assert(
       fc.property(
@@ -125,7 +125,7 @@ describe('files', () => {
     expect(fates).toContain('torn');
   });
 
-  it('make durable with a sync only what was written when it was asked for', () => {
+  it('sync only what was written before the sync was requested', () => {
     const bench = new Bench();
     const file = bench.durableFile('a', filled(100, 1));
     file.writeSync(0, filled(100, 2));
@@ -141,7 +141,7 @@ describe('files', () => {
     expect(bench.read('a')).toEqual(filled(100, 2));
   });
 
-  it('write nothing before a write is under way, and a part of it when the process dies meanwhile', () => {
+  it('show nothing of a write in flight, and part of it if the process dies', () => {
     const lengths = new Set<number>();
     for (let seed = 0; seed < 40; seed++) {
       const bench = new Bench(seed);
@@ -156,8 +156,8 @@ describe('files', () => {
   });
 });
 
-describe('names', () => {
-  it('need a sync of their folder, for creating, renaming and removing', () => {
+describe('directory entries', () => {
+  it('need a directory sync for creating, renaming and removing', () => {
     const bench = new Bench();
     bench.durableFile('old', filled(10, 1));
     bench.durableFile('gone', filled(10, 2));
@@ -175,7 +175,7 @@ describe('names', () => {
     expect(bench.read('renamed')).toEqual(filled(10, 1));
   });
 
-  it('never show a rename in part', () => {
+  it('never show a partial rename', () => {
     for (let seed = 0; seed < 50; seed++) {
       for (const fate of entryFates) {
         const bench = new Bench(seed);
@@ -190,7 +190,7 @@ describe('names', () => {
     }
   });
 
-  it('go with their folder when its own name was never synced', () => {
+  it('are lost with a directory whose own entry was never synced', () => {
     const bench = new Bench();
     bench.disk.makeDirectorySync('wal');
     bench.disk.openSync('wal/1', { create: true }).syncSync();
@@ -241,7 +241,7 @@ describe('faults of the disk', () => {
     expect(bench.read('a')).toEqual(filled(10, 1));
   });
 
-  it('refuse growth on a full disk, keep what fitted, and take writes in place', () => {
+  it('reject growth on a full disk, keep what fitted, and allow overwrites', () => {
     const bench = new Bench();
     const file = bench.durableFile('a', filled(100, 1));
     bench.machine.capacityBytes = 150;
@@ -257,7 +257,7 @@ describe('faults of the disk', () => {
     expect(bench.read('a')).toEqual(new Uint8Array([...filled(100, 3), ...filled(50, 2)]));
   });
 
-  it('let nothing of a doomed process through', () => {
+  it('block all operations of a crashing process', () => {
     const bench = new Bench();
     const file = bench.durableFile('a', filled(10, 1));
     bench.process.doomed = true;
@@ -273,7 +273,7 @@ describe('the virtual store', () => {
   const storeTimes = { readUsMean: 10, batchUsMin: 100, batchUsMean: 100 };
   const put = (key: string, byte: number) => ({ type: 'put', key, value: filled(1, byte) }) as const;
 
-  it('keeps every batch that was done, and the one under way in whole or not at all', () => {
+  it('keeps every completed batch, and all or none of the batch in flight', () => {
     const kept = new Set<boolean>();
     for (let seed = 0; seed < 60; seed++) {
       const scheduler = new Scheduler();
@@ -298,7 +298,7 @@ describe('the virtual store', () => {
     expect(kept.size).toBe(2);
   });
 
-  it('is done with a batch that fails, which is in whole or not at all', () => {
+  it('applies a failed batch completely or not at all', () => {
     const kept = new Set<boolean>();
     for (let seed = 0; seed < 60; seed++) {
       const scheduler = new Scheduler();
@@ -317,7 +317,7 @@ describe('the virtual store', () => {
     expect(kept.size).toBe(2);
   });
 
-  it('reads ranges in byte order, both ways, as they were when asked for', () => {
+  it('reads ranges in both byte orders, from a snapshot taken at the request', () => {
     const scheduler = new Scheduler();
     const process = processOn(scheduler);
     const store = new VirtualStore(scheduler, 1, 'n1', storeTimes).attach(process);

@@ -1,4 +1,4 @@
-// The last look at a store against the history of its clients: what may explain that a key is absent.
+// Tests the final-state durability check: which operations can explain that a key is absent.
 
 import { describe, expect, it } from 'vitest';
 import { checkDurability, type FinalState } from '../../src/sim/checkers/raft/durability.js';
@@ -21,7 +21,7 @@ describe.each([
   const put: HistoryOperation = { c: 'a', op: 'put', k: 'x', v: 'v1', call: 0, ret: 5, out };
   const erase = (outcome: HistoryOutcome): HistoryOperation => later({ op: 'delete' }, outcome);
 
-  it('was not deleted by what found nothing to delete', () => {
+  it('is not explained by a delete that found nothing', () => {
     expect(lost(put, erase({ st: 'ok', rev: 1, n: 0 }))).toEqual([[put]]);
     expect(lost(put, erase({ st: 'fail' }))).toEqual([[put]]);
     expect(lost(put, later({ op: 'cas', exp: null, v: null }, { st: 'ok' }))).toEqual([[put]]);
@@ -29,12 +29,12 @@ describe.each([
     expect(lost(put, unknown)).toEqual([[put]]);
   });
 
-  it('may have been deleted by what deleted it, does not say, or may have happened', () => {
+  it('is explained by a delete that removed it, reported no count, or has an unknown outcome', () => {
     expect(lost(put, erase({ st: 'ok', rev: 2, n: 1 }))).toEqual([]);
     expect(lost(put, erase({ st: 'ok', rev: 2 }))).toEqual([]);
     expect(lost(put, erase({ st: 'unknown' }))).toEqual([]);
     expect(lost(put, later({ op: 'cas', exp: 'v1', v: null }, { st: 'ok', rev: 2 }))).toEqual([]);
-    // Then the one that found nothing came after the one that nobody heard of.
+    // The delete that found nothing then came after the one with the unknown outcome.
     const second: HistoryOperation = { ...erase({ st: 'ok', n: 0 }), c: 'c', call: 20, ret: 25 };
     expect(lost(put, erase({ st: 'unknown' }), second)).toEqual([]);
   });

@@ -1,6 +1,6 @@
-// Two judges of one history: the black box, which sees values and times, and the replay by revisions, which
-// sees what the store says of itself. On a thousand random histories they agree, damaged or not; and each of
-// the damages that matter is found by both. What only one of them can see is listed at the end.
+// Compares the black-box checker, which sees values and times, with the replay by revision. They must agree
+// on a thousand random histories, correct or corrupted. The last tests cover what only one of them can
+// detect.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -27,14 +27,14 @@ function byRevisions(operations: readonly HistoryOperation[]): string[] {
 }
 
 describe('black box and replay by revisions', () => {
-  it('agree on 1,000 random histories, half of them damaged', () => {
+  it('agree on 1,000 random histories, half of them corrupted', () => {
     const damaged = new Map<string, number>();
     for (let seed = 1; seed <= 1_000; seed++) {
       const prng = new Prng(seed);
       const honest = honestHistory(prng, options);
       const name = prng.pick(names);
       const history = seed % 2 === 0 ? damages[name](honest, prng) : honest;
-      // Not every history has a place for every damage.
+      // Not every corruption applies to every history.
       const isDamaged = history !== honest && history !== undefined;
       const judged = history ?? honest;
       const box = checkLinearizability(judged).result;
@@ -47,13 +47,13 @@ describe('black box and replay by revisions', () => {
     for (const count of damaged.values()) expect(count).toBeGreaterThan(30);
   });
 
-  it('whatever else is changed in a history: what the black box finds, the replay finds', () => {
+  it('the replay finds every altered response that the black box finds', () => {
     const found = { both: 0, replayOnly: 0, none: 0 };
     for (let seed = 1; seed <= 400; seed++) {
       const prng = new Prng(seed);
       const operations = honestHistory(prng, options);
       const reads = operations.filter(({ op, out }) => op === 'get' && out.st === 'ok');
-      // Some read answers what another one was told, as it is: value, revisions and all.
+      // One read gets another read's response, with its value and revisions.
       const [one, other] = [prng.pick(reads), prng.pick(reads.filter(({ k }) => k === reads[0]?.k))];
       const changed = operations.map((operation) =>
         operation === one && other.k === one.k ? { ...one, out: other.out } : operation,
@@ -86,26 +86,26 @@ const get = (
   out: { st: 'ok', v, rev, mod, ver },
 });
 
-describe('what revisions tell beyond values', () => {
+describe('the replay by revision', () => {
   const writes = [put('a', 0, 'v1', 1, 1), put('b', 10, 'v2', 2, 2)];
 
-  it('a truthful history', () => {
+  it('accepts a correct history', () => {
     expect(byRevisions([...writes, get('c', 20, 'v2', 2, 2, 2)])).toEqual([]);
   });
 
-  it('two writes with one revision, though no read tells', () => {
+  it('reports two writes with one revision, even if no read shows it', () => {
     expect(byRevisions([writes[0] as HistoryOperation, put('b', 2, 'v2', 1, 1)])).toContain(
       'revisionSequence',
     );
   });
 
-  it('a write applied twice in a row, which leaves the same value', () => {
+  it('reports a write applied twice in a row', () => {
     const twice = [put('a', 0, 'v1', 1, 1), get('c', 20, 'v1', 2, 2, 2)];
     expect(checkLinearizability(twice).result).toBe('linearizable');
     expect(byRevisions(twice)).toContain('appliedTwice');
   });
 
-  it('a version that grew by more than the writes can explain, unless one of them is unknown', () => {
+  it('reports a version that grew by more than the writes explain, unless one is unknown', () => {
     const jump = [put('a', 0, 'v1', 1, 1), put('b', 10, 'v2', 3, 3)];
     expect(byRevisions(jump)).toEqual(['appliedTwice']);
     const lost: HistoryOperation = {
@@ -116,7 +116,7 @@ describe('what revisions tell beyond values', () => {
     expect(byRevisions([...jump, { ...lost, k: 'y' }])).toEqual(['appliedTwice']);
   });
 
-  it('versions that only reads tell: one too many, or two of one revision', () => {
+  it('reports versions seen only by reads: one too many, or two at one revision', () => {
     const silent = [1, 3].map((rev): HistoryOperation => {
       return { ...put('a', 10 * rev, `v${rev}`, rev, 0), out: { st: 'ok', rev } };
     });
@@ -127,7 +127,7 @@ describe('what revisions tell beyond values', () => {
     expect(byRevisions([...silent, ...twoReads])).toEqual(['readValue']);
   });
 
-  it('a failure without effect that had one', () => {
+  it('reports a write that took effect despite a definite failure', () => {
     const failed: HistoryOperation = {
       ...{ c: 'd', op: 'put', k: 'x', v: 'v9', call: 1, ret: 4 },
       out: { st: 'fail' },
@@ -135,7 +135,7 @@ describe('what revisions tell beyond values', () => {
     expect(byRevisions([...writes, failed, get('c', 20, 'v9', 3, 3, 3)])).toContain('falseFailure');
   });
 
-  it('a cas that took what was not there', () => {
+  it('reports a cas that matched a value that was not there', () => {
     const swap: HistoryOperation = {
       ...{ c: 'd', op: 'cas', k: 'x', exp: 'v1', v: 'v3', call: 11, ret: 14 },
       out: { st: 'ok', rev: 3, ver: 3 },
@@ -144,10 +144,10 @@ describe('what revisions tell beyond values', () => {
     expect(byRevisions([...writes, { ...swap, exp: 'v2' }])).toEqual([]);
   });
 
-  it('a read of the past, by the revision of another key', () => {
+  it('reports a stale read using the revision of another key', () => {
     const elsewhere: HistoryOperation = { ...put('a', 20, 'w1', 3, 1), k: 'y' };
     expect(byRevisions([...writes, elsewhere, get('c', 30, 'v2', 2, 2, 2)])).toEqual(['realTimeOrder']);
-    // One that only knows its version's revision says nothing of other keys.
+    // A read that reports only its modRevision reveals nothing about other keys.
     const out = { st: 'ok', v: 'v2', mod: 2, ver: 2 } as const;
     expect(byRevisions([...writes, elsewhere, { ...get('c', 30, 'v2', 2, 2, 2), out }])).toEqual([]);
     const older = { st: 'ok', v: 'v1', mod: 1, ver: 1 } as const;
@@ -156,28 +156,28 @@ describe('what revisions tell beyond values', () => {
     ]);
   });
 
-  it('different values under one revision, and a value that nobody wrote', () => {
+  it('reports different values at one revision, and a value that was never written', () => {
     const reads = [get('c', 20, 'v2', 2, 2, 2), get('d', 20, 'v1', 2, 2, 2)];
     expect(byRevisions([...writes, ...reads])).toContain('readValue');
     expect(byRevisions([...writes, get('c', 20, 'zz', 3, 3, 3)])).toContain('readValue');
   });
 });
 
-describe('durability at the end', () => {
+describe('the final durability check', () => {
   const state = (value: string | null, rev: number, version: number): ReadonlyMap<string, FinalState> =>
     new Map(value === null ? [] : [['x', { value, rev, version }]]);
   const lost = (operations: readonly HistoryOperation[], final: ReadonlyMap<string, FinalState>): string[] =>
     checkDurability(operations, final).map(({ id }) => id);
   const writes = [put('a', 0, 'v1', 1, 1), put('b', 10, 'v2', 2, 2)];
 
-  it('of honest stores nothing is lost', () => {
+  it('accepts correct stores', () => {
     for (let seed = 1; seed <= 100; seed++) {
       const operations = honestHistory(new Prng(seed), { ...options, unknown: 0 });
       expect([seed, lost(operations, finalStateOf(operations))]).toEqual([seed, []]);
     }
   });
 
-  it('a key that is gone, went back, or became something else', () => {
+  it('reports a key that is missing, outdated or changed', () => {
     expect(lost(writes, state('v2', 2, 2))).toEqual([]);
     expect(lost(writes, state(null, 0, 0))).toEqual(['acknowledgedWriteLost', 'acknowledgedWriteLost']);
     expect(lost(writes, state('v1', 1, 1))).toEqual(['acknowledgedWriteLost']);
@@ -188,7 +188,7 @@ describe('durability at the end', () => {
     expect(lost(writes, state('zz', 3, 3))).toEqual(['acknowledgedWriteLost', 'acknowledgedWriteLost']);
   });
 
-  it('what an unknown write can have done is no loss, and times serve where there are no revisions', () => {
+  it('excuses what an unknown write explains, and uses times if there are no revisions', () => {
     const unknown: HistoryOperation = {
       ...{ c: 'd', op: 'delete', k: 'x', call: 1, ret: null },
       out: { st: 'unknown' },

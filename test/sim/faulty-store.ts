@@ -1,6 +1,6 @@
-// Histories of a small store that runs one operation after the other, each at a random moment between its
-// call and its return: honest by construction. The same clients can be served by a store with a fault in one
-// place; what follows from it is answered as such a store would.
+// Generates histories from a small store that runs each operation at a random instant between its call and
+// return, so they are correct by construction. The same clients can also run against a store with one
+// injected fault.
 
 import type { Prng } from '../../src/base/prng.js';
 import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/file.js';
@@ -9,19 +9,19 @@ export interface ClientOptions {
   readonly operations: number;
   readonly keys: number;
   readonly clients: number;
-  /** Of all writes; half of them happen. */
+  /** The share of writes with an unknown outcome. Half of them take effect. */
   readonly unknown: number;
-  /** Puts do not tell versions, and reads not how far the store was; as `kvorum chaos` writes it. */
+  /** Puts omit versions and reads omit the store's revision, as in the histories of `kvorum chaos`. */
   readonly isTerse: boolean;
 }
 
-/** What a client wants, and when it takes effect. */
+/** A client's operation, and when it takes effect. */
 export interface Intent {
   readonly c: string;
   readonly keys: readonly string[];
   readonly kind: 'get' | 'put' | 'delete' | 'cas';
   readonly value: string;
-  /** Of a cas: it expects what is there, mostly. */
+  /** For a cas: whether it guesses the expected value. Most use the current one. */
   readonly isGuess: boolean;
   readonly call: number;
   readonly at: number;
@@ -45,7 +45,7 @@ export class Store {
     return this.keys.get(key) ?? gone;
   }
 
-  /** As if nothing had happened since. */
+  /** Overwrites the key's version without creating a revision. */
   set(key: string, version: Version): void {
     this.keys.set(key, version);
   }
@@ -65,13 +65,13 @@ export class Store {
     return { rev: this.revision, n: found.length };
   }
 
-  /** Whether a cas goes ahead. */
+  /** Whether a cas succeeds. */
   matches(key: string, expected: string | null): boolean {
     return this.at(key).value === expected;
   }
 }
 
-/** Clients that each do one thing after the other, some of them the same again after an unknown outcome. */
+/** Generates sequential clients, some of which repeat an operation after an unknown outcome. */
 export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
   const intents: Intent[] = [];
   const clients = Array.from({ length: options.clients }, (_, i) => ({
@@ -94,7 +94,7 @@ export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
       c: `${client.name}.${client.lives}`,
       keys: isSweep ? all.filter(() => prng.chance(0.6)) : [prng.pick(all)],
       ...{ kind, value: `v${i}`, isGuess: prng.chance(0.8), call, ret },
-      // A late effect, long after the client gave up, is part of what unknown means.
+      // An unknown write may take effect long after the client gave up.
       at: at + (isUnknown && prng.chance(0.5) ? prng.integer(0, 3_000) : 0),
       outcome: !isUnknown ? 'known' : prng.chance(0.5) ? 'unknown' : 'unknownAndNever',
     };
@@ -109,7 +109,7 @@ export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
   return intents;
 }
 
-/** What the clients are told, in the order in which things took effect. */
+/** Returns the operations with their responses, in the order in which they took effect. */
 export function serve(intents: readonly Intent[], store: Store, isTerse: boolean): HistoryOperation[] {
   const inOrder = [...intents].sort((a, b) => a.at - b.at);
   return inOrder.map((intent) => {

@@ -1,17 +1,17 @@
-// First starts under faults, with plans made by hand: the cluster forms once the world lets it, and only
-// once.
+// Tests bootstrap under faults with hand-written plans. The cluster must bootstrap exactly once, as soon as
+// it can.
 
 import { describe, expect, it } from 'vitest';
 import type { Fault } from '../../src/sim/plan/faults.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import { planWith } from './regressions.js';
 
-describe('a cluster that forms for the first time', () => {
-  it('comes to rest when nothing is wrong', () => {
+describe('a bootstrapping cluster', () => {
+  it('converges without faults', () => {
     expect(runSimulation(planWith(1, [])).violations).toEqual([]);
   });
 
-  it('goes on after the disk of a node was full while it made its log', () => {
+  it('continues after a disk was full while a node created its log', () => {
     for (const node of [0, 1, 2]) {
       const fault: Fault = { kind: 'fullDisk', atMs: 0, untilMs: 6_000, node, freeBytes: 30_000 };
       const { violations, coverage } = runSimulation(planWith(2, [fault]));
@@ -38,7 +38,7 @@ describe('a cluster that forms for the first time', () => {
     }
   });
 
-  it('keeps what it was when all lose power soon after', () => {
+  it('keeps its identity when all nodes lose power soon after', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const crashes = [0, 1, 2].map((node): Fault => {
         const fate = { unsynced: 'none', entries: 'none', afterEffects: 0 } as const;

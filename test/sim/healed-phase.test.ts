@@ -1,5 +1,5 @@
-// The healed phase: what stays wrong outside the core may not keep the core from its work, and a core that
-// cannot work is noticed.
+// Tests the healed phase: permanent faults outside the core must not block it, and a core that cannot work is
+// reported.
 
 import { describe, expect, it } from 'vitest';
 import type { Aftermath, CorePlan, Fault } from '../../src/sim/plan/faults.js';
@@ -19,10 +19,10 @@ const coreWithout = (nodes: number, states: Readonly<Record<number, Aftermath>>)
 });
 
 describe('a core', () => {
-  it('comes to rest beside a node in every state, also when that node led or was ahead of all', () => {
+  it('converges with an outside node in any state, even one that led or was ahead', () => {
     for (const state of ['dead', 'cut', 'deaf', 'mute', 'flapping', 'sick', 'stuck'] as const) {
       for (const node of [0, 1, 2]) {
-        // Whoever leads is cut off for a while before that.
+        // The leader is isolated for a while beforehand.
         const ways = [
           [theLeader.name, 'n1'],
           [theLeader.name, 'n2'],
@@ -35,14 +35,14 @@ describe('a core', () => {
     }
   });
 
-  it('of three comes to rest beside two that are heard and deaf', () => {
+  it('of three converges while two outside nodes can send but not receive', () => {
     const plan = planFor(5, coreWithout(5, { 1: 'deaf', 3: 'flapping' }));
     const { violations, coverage } = runSimulation(plan);
     expect(violations).toEqual([]);
     expect(coverage).toMatchObject({ 'core without a node': 1, 'node heard and deaf for ever': 1 });
   });
 
-  it('sees a node stop whose disk was wiped, also when that was paused until the healing', () => {
+  it('sees a wiped node stop, even if it was paused until healing', () => {
     const faults: Fault[] = [
       { kind: 'damage', atMs: 2_000, node: 0, downMs: 500, damage: 'wipe', position: 0 },
       { kind: 'pause', atMs: 2_501, node: 0, forMs: 1_499, resume: 'timersFirst' },
@@ -50,8 +50,8 @@ describe('a core', () => {
     expect(runSimulation(planFor(3, coreWithout(3, { 0: 'sick' }), faults)).violations).toEqual([]);
   });
 
-  it('comes to rest when somebody gets the lock at the moment of the healing', () => {
-    // The lease is granted and the lock asked for before it, the answer comes after it.
+  it('converges when a client gets the lock at the moment of healing', () => {
+    // The lease is granted and the lock requested before healing, and the response arrives after it.
     const holder = { client: 0, atMs: 3_988, ttlMs: 2_000, holdsMs: 100, endsBy: 'revoking' } as const;
     const plan = { ...planFor(3, coreWithout(3, {})), operations: [], leaseholders: [holder] };
     const { violations, coverage } = runSimulation(plan);
@@ -59,7 +59,7 @@ describe('a core', () => {
     expect(coverage).toMatchObject({ 'lock taken': 1 });
   });
 
-  it('that is no majority can serve nobody, and that is noticed in time', () => {
+  it('without a majority is reported as unavailable in time', () => {
     const plan = planFor(5, coreWithout(5, { 0: 'dead', 1: 'cut', 2: 'mute' }));
     const { violations, virtualMs } = runSimulation(plan);
     expect(violations[0]).toMatchObject({ id: 'availability' });
@@ -67,8 +67,8 @@ describe('a core', () => {
     expect(virtualMs).toBeLessThan(4_000 + 20 * 600 + 4_200);
   });
 
-  it('whose members differ at the end is noticed', () => {
-    // Node 3 follows and writes nothing for ever, though it is said to be of the core.
+  it('whose members differ at the end is reported', () => {
+    // Node 3 is listed in the core, but its disk never completes a write.
     const plan = planFor(3, { nodes: [0, 1, 2], others: [{ node: 2, state: 'stuck' }] });
     const { violations } = runSimulation(plan);
     expect(violations.map(({ id }) => id)).toEqual(['convergence']);

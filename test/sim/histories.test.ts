@@ -1,5 +1,5 @@
-// Members that do not hold the same any more: the checker is shown two that both go on, and clusters in which
-// disks have forgotten what was committed are shown to find that out.
+// Tests log divergence: the checker reports two conflicting members that keep running, and clusters detect
+// committed entries lost in a rollback.
 
 import { describe, expect, it } from 'vitest';
 import { checkOneHistory } from '../../src/sim/checkers/raft/histories.js';
@@ -15,7 +15,7 @@ function memberWith(terms: readonly number[], commitIndex: number): RaftView {
   return { commitIndex, termAt: (index: number) => terms[index - 1] } as unknown as RaftView;
 }
 
-it('members may be behind each other, and differ in what is not committed, but in nothing else', () => {
+it('members may lag and differ in uncommitted entries, but not in committed ones', () => {
   const found = (one: RaftView | undefined, other: RaftView): number => {
     const violations = new Violations(() => 0);
     const members = [one, other].map((raft, i) => ({ name: `n${i + 1}`, raft }));
@@ -29,8 +29,8 @@ it('members may be behind each other, and differ in what is not committed, but i
   expect(found(undefined, other)).toBe(0);
 });
 
-describe('a cluster whose disks have forgotten what was committed', () => {
-  /** n3 leads from the beginning, and is alone from 5 s to 7 s when `isAlone`. */
+describe('a cluster that lost committed entries in a rollback', () => {
+  /** n3 leads from the start, and is isolated from 5 s to 7 s if `isAlone`. */
   function runWith(setBack: readonly number[], isAlone: boolean): SimulationResult {
     const away = (name: string, atMs: number, untilMs: number): Fault => {
       const others = ['n1', 'n2', 'n3'].filter((other) => other !== name);
@@ -57,21 +57,21 @@ describe('a cluster whose disks have forgotten what was committed', () => {
   it.each([
     ['one member', [0]],
     ['a majority', [0, 1]],
-  ])('finds out when the one that has it comes back: %s', (_, setBack) => {
+  ])('detects the loss when the node that has them returns: %s', (_, setBack) => {
     const { violations, coverage } = runWith(setBack, true);
     expect(violations).toEqual([]);
     expect(coverage).toMatchObject({ 'rolled back': setBack.length });
     expect(coverage['stopped by another history']).toBeGreaterThan(0);
   });
 
-  it('loses nothing while the leader is there: the member gives up its log for the leader’s', () => {
+  it('loses nothing while the leader is reachable, because the member adopts its log', () => {
     const { violations, coverage } = runWith([0], false);
     expect(violations).toEqual([]);
     expect(coverage).toMatchObject({ 'stopped by another log': 1, 'member votes again': 1 });
     expect(coverage['stopped by another history']).toBeUndefined();
   });
 
-  it('stops and says so when a majority has forgotten beside a living leader', () => {
+  it('stops with an error when a majority is rolled back under a running leader', () => {
     const { violations, coverage, trace } = runWith([0, 1], false);
     expect(coverage['stopped by another log']).toBeGreaterThan(0);
     expect(violations.map(({ id }) => id)).toEqual(['availability']);

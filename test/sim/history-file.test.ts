@@ -1,4 +1,5 @@
-// The history file format: what is written is read back, and what is not sound is refused with its line.
+// Tests the history file format: histories survive a round trip, and invalid lines are rejected with their
+// number.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -24,7 +25,7 @@ function refusal(...lines: readonly string[]): KvorumError {
   throw new Error('it was accepted');
 }
 
-describe('what is written is read back', () => {
+describe('a round trip preserves', () => {
   it('histories of every kind', () => {
     const options = { operations: 500, keys: 3, clients: 5, unknown: 0.1 };
     const operations = honestHistory(new Prng(9), { ...options, gets: 0.3, deletes: 0.2, swaps: 0.3 });
@@ -54,7 +55,7 @@ describe('what is written is read back', () => {
     );
   });
 
-  it('empty lines, line ends of all systems, fields without a meaning here', () => {
+  it('operations among empty lines, any line endings and unknown fields', () => {
     const other = line({ c: 'c2', node: 'n1', exp: null });
     expect(parseHistory(`\ufeff${good}\r\n\r\n${other}\r\n`)).toHaveLength(2);
     expect(parseHistory(other)[0]).not.toHaveProperty('exp');
@@ -62,7 +63,7 @@ describe('what is written is read back', () => {
   });
 });
 
-describe('what is not sound is refused with line, field and reason', () => {
+describe('an invalid line is rejected with its number, field and reason', () => {
   it.each([
     [{ c: undefined }, 'c is missing, not a string'],
     [{ c: '' }, 'c is empty'],
@@ -120,13 +121,13 @@ describe('what is not sound is refused with line, field and reason', () => {
   });
 });
 
-/** Cases that are about times bring their own. */
+/** Adds default times, unless the case sets its own. */
 function withTimes(fields: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   if ('call' in fields && fields['call'] === 5) return { call: 5, ret: 2 };
   return fields;
 }
 
-describe('a client does one thing at a time', () => {
+describe('a client runs one operation at a time', () => {
   it('overlapping operations: both lines are named', () => {
     const error = refusal(line({ call: 10, ret: 20 }), line({ c: 'c2' }), line({ call: 19, ret: 30 }));
     expect(error.message).toContain('history lines 1 and 3');
@@ -135,7 +136,7 @@ describe('a client does one thing at a time', () => {
     expect(error.details).toMatchObject({ lines: [1, 3] });
   });
 
-  it('in whatever order they are written', () => {
+  it('overlaps are found in any line order', () => {
     expect(refusal(line({ call: 19, ret: 30 }), line({ call: 10, ret: 20 })).details).toMatchObject({
       lines: [2, 1],
     });
@@ -144,7 +145,7 @@ describe('a client does one thing at a time', () => {
     );
   });
 
-  it('after an operation that never returned there is none; after one that did there may be', () => {
+  it('an operation may follow an unknown one only if that one returned', () => {
     const open = line({ ret: null, out: { st: 'unknown' } });
     expect(refusal(open, line({ call: 99, ret: 100 })).message).toContain('never returned');
     const ended = line({ out: { st: 'unknown' } });

@@ -1,5 +1,5 @@
-// Keys that are deleted together: all at one moment, or the black box says so; against a judge that tries
-// every order.
+// Tests that the black-box checker requires multi-key deletes to be atomic, and compares it with a
+// brute-force model.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -27,18 +27,18 @@ const deleteBoth = (call: number, ret: number | null): HistoryOperation => ({
 describe('a delete of two keys', () => {
   const both = [put('x', 0), put('y', 0)];
 
-  it('takes both at one moment', () => {
+  it('removes both atomically', () => {
     const seen = [get('x', 12, true), get('y', 14, false), get('x', 16, false)];
     expect(checkLinearizability([...both, deleteBoth(10, 20), ...seen])).toEqual({ result: 'linearizable' });
     const half = [get('x', 12, false), get('y', 14, true)];
     const noise = [put('x', 30), get('x', 40, true), get('y', 40, false)];
     const found = checkLinearizability([...both, deleteBoth(10, 20), ...half, ...noise]);
-    // What stood in y before is written over by the delete wherever that has a moment.
+    // The delete overwrites the earlier value of y at any candidate instant.
     const smallest = [put('x', 0), deleteBoth(10, 20), ...half];
     expect(found).toMatchObject({ result: 'violation', key: 'x,y', smallest });
   });
 
-  it('of unknown outcome takes both or none', () => {
+  it('with an unknown outcome removes both or neither', () => {
     const open = deleteBoth(10, null);
     expect(checkLinearizability([...both, open, get('x', 50, true), get('y', 52, true)]).result).toBe(
       'linearizable',
@@ -57,7 +57,7 @@ describe('a delete of two keys', () => {
     expect(checkLinearizability([put('y', 0), nothing])).toMatchObject({ result: 'violation', key: 'y' });
   });
 
-  it('limits hold for it too', () => {
+  it('is subject to the search limits', () => {
     const many = Array.from({ length: 200 }, (_, i) => deleteBoth(10 * i, 10 * i + 100));
     const found = checkLinearizability([...both, ...many], { stepsMax: 5_000 });
     expect(found).toMatchObject({ result: 'undecided', reason: 'gave up after 5000 steps' });
@@ -76,7 +76,7 @@ function drawOperation(prng: Prng, i: number): HistoryOperation {
   return { ...deleteBoth(call, 0), ...times, ret: call + 12, ...open };
 }
 
-it('3,000 small histories, as a judge that tries every order sees them', () => {
+it('matches a brute-force model on 3,000 small histories', () => {
   const prng = new Prng(5);
   const verdicts = { linearizable: 0, violation: 0, undecided: 0, ofBoth: 0, missed: 0 };
   for (let i = 0; i < 3_000; i++) {
@@ -84,7 +84,7 @@ it('3,000 small histories, as a judge that tries every order sees them', () => {
     const operations = [put('x', 0), put('y', 0), ...drawn];
     const found = checkLinearizability(operations);
     const truth = isPossible(operations) ? 'linearizable' : 'violation';
-    // Of several deletes each may have a moment that does not suit another one.
+    // Deletes are checked separately, so their instants may be incompatible.
     const isMissed = found.result === 'linearizable' && operations.filter(isJoining).length > 1;
     if (isMissed && truth === 'violation') verdicts.missed++;
     else expect([operations, found.result]).toEqual([operations, truth]);

@@ -1,10 +1,10 @@
-// Histories for the tests of the checkers: a slow judge that cannot be wrong, a generator of anything at all,
-// and a small honest store with concurrent clients whose histories are linearizable by construction.
+// Test helpers for the checkers: a brute-force linearizability model, a generator of arbitrary histories, and
+// a small correct store whose concurrent histories are linearizable by construction.
 
 import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/file.js';
 import type { Prng } from '../../src/base/prng.js';
 
-/** Whether one key's few operations have an order that explains every answer: tries them all. */
+/** Checks a few operations on one key by trying every order. */
 export function isLinearizable(operations: readonly HistoryOperation[]): boolean {
   return tryOrders([...operations], null);
 }
@@ -15,7 +15,7 @@ function tryOrders(left: readonly HistoryOperation[], value: string | null): boo
     const mustWait = left.some((other) => other !== operation && endOf(other) < operation.call);
     if (mustWait) return false;
     const rest = left.filter((_, j) => j !== i);
-    // What need not have happened may be left out at any time.
+    // An operation that need not have happened can be skipped at any point.
     if (isIgnorable(operation) && tryOrders(rest, value)) return true;
     const after = effectOf(operation, value);
     return after !== undefined && tryOrders(rest, after);
@@ -30,7 +30,7 @@ function endOf(operation: HistoryOperation): number {
   return isIgnorable(operation) ? Infinity : (operation.ret ?? Infinity);
 }
 
-/** The value after it; `undefined` when it cannot have happened on `value`. */
+/** The value after the operation; `undefined` if it cannot run on `value`. */
 function effectOf({ op, v, exp, out }: HistoryOperation, value: string | null): string | null | undefined {
   if (out.st === 'fail') {
     const isJudged = op === 'cas' && out.v !== undefined;
@@ -49,7 +49,7 @@ function effectOf({ op, v, exp, out }: HistoryOperation, value: string | null): 
   }
 }
 
-/** A few operations on one key with any answers: mostly not linearizable, often nearly so. */
+/** A few operations on one key with random responses. Most are not linearizable, but many nearly are. */
 export function anyHistory(
   prng: Prng,
   count: number,
@@ -76,7 +76,7 @@ export function anyHistory(
     }
   }
   if (prng.chance(0.2)) return operations;
-  // What nobody wrote is seen at once; let most find what somebody wrote.
+  // A value that was never written is trivial to detect, so most reads get a written one.
   const written = [null, ...operations.flatMap(({ v, out }) => (out.st === 'fail' ? [] : (v ?? [])))];
   return operations.map((operation) =>
     operation.op === 'get' ? { ...operation, out: { st: 'ok', v: prng.pick(written) } } : operation,
@@ -87,7 +87,7 @@ export interface StoreOptions {
   readonly operations: number;
   readonly keys: number;
   readonly clients: number;
-  /** Of all writes; half of them happen. */
+  /** The share of writes with an unknown outcome. Half of them take effect. */
   readonly unknown: number;
   /** Shares of the kinds; the rest are puts. */
   readonly gets: number;
@@ -103,11 +103,11 @@ interface Version {
 
 const gone: Version = { value: null, mod: 0, ver: 0 };
 
-/** Clients that each do one thing after the other on a store that answers truthfully, in virtual time. */
+/** Runs sequential clients against a correct store in virtual time. */
 export function honestHistory(prng: Prng, options: StoreOptions): HistoryOperation[] {
   const state = new Map<string, Version>();
   const operations: HistoryOperation[] = [];
-  /** What each client does now, with the moment at which it takes effect. */
+  /** The time at which each client can start its next operation. */
   const freeAt = Array.from({ length: options.clients }, () => prng.integer(0, 50));
   const renamed = freeAt.map(() => 0);
   let revision = 0;
@@ -127,7 +127,7 @@ export function honestHistory(prng: Prng, options: StoreOptions): HistoryOperati
     if (isUnknown) renamed[client] = (renamed[client] ?? 0) + 1;
     const place = operations.length;
     operations.push({ c, op: 'get', k, call, ret, out: { st: 'unknown' } });
-    // A late effect, long after the client gave up, is part of what unknown means.
+    // An unknown write may take effect long after the client gave up.
     const late = isUnknown && prng.chance(0.5) ? prng.integer(0, 3_000) : 0;
     begun.push({
       at: at + late,
@@ -162,7 +162,7 @@ export function honestHistory(prng: Prng, options: StoreOptions): HistoryOperati
   return operations;
 }
 
-/** What an honest store holds after a history without unknown outcomes: the newest version of each key. */
+/** The newest version of each key, after a correct history without unknown outcomes. */
 export function finalStateOf(
   operations: readonly HistoryOperation[],
 ): Map<string, { value: string; version: number; rev: number }> {
@@ -180,16 +180,14 @@ export function finalStateOf(
 }
 
 /**
- * Lies of a store that real time exposes: each needs a place where the order is beyond doubt, and gives
- * `undefined` for a history without one.
+ * A store error that real-time order exposes. Returns `undefined` if the history has no unambiguous spot for
+ * it.
  */
 type Damage = (operations: readonly HistoryOperation[], prng: Prng) => HistoryOperation[] | undefined;
 
 export type DamageName = 'staleByOneRevision' | 'lostWrite' | 'appliedTwice' | 'swappedReads';
 
-/**
- * Reads that found a put or cas, with it; `before`: the write that it covered, which had returned by then.
- */
+/** Reads paired with the put or cas that they saw. `before` is the completed write that it overwrote. */
 function certainReads(
   operations: readonly HistoryOperation[],
 ): { read: HistoryOperation; write: HistoryOperation; before: HistoryOperation }[] {
@@ -217,7 +215,7 @@ function replace(
 }
 
 export const damages: Readonly<Record<DamageName, Damage>> = {
-  /** A read answers from the state just before the newest write of its key. */
+  /** A read returns the state just before the newest write of its key. */
   staleByOneRevision: (operations, prng) => {
     const places = certainReads(operations);
     if (places.length === 0) return undefined;
@@ -233,7 +231,7 @@ export const damages: Readonly<Record<DamageName, Damage>> = {
     return replace(operations, new Map([[read, out]]));
   },
 
-  /** A write is acknowledged and forgotten: all who found it find what was there before. */
+  /** An acknowledged write is lost, and its readers see the previous value. */
   lostWrite: (operations, prng) => {
     const places = certainReads(operations).filter(
       // A cas that built on the write would have to be forgotten as well.
@@ -251,7 +249,7 @@ export const damages: Readonly<Record<DamageName, Damage>> = {
     return replace(operations, changes);
   },
 
-  /** An earlier write is applied once more after a later one, and found, at a revision of its own. */
+  /** An earlier write is applied again after a later one, at a new revision, and is read. */
   appliedTwice: (operations, prng) => {
     const places = certainReads(operations);
     if (places.length === 0) return undefined;

@@ -1,5 +1,4 @@
-// The black-box checker against histories with known verdicts, against a judge that tries every order, and
-// against its own limits.
+// Tests the black-box checker on known histories, against a brute-force model, and at its limits.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -112,7 +111,7 @@ describe('histories with known verdicts', () => {
   });
 });
 
-describe('against a judge that tries every order', () => {
+describe('compared with a model that tries every order', () => {
   it.each([1, 2, 3, 4])('small histories of any kind, seed %i', (seed) => {
     const prng = new Prng(seed);
     const verdicts = { true: 0, false: 0 };
@@ -128,7 +127,7 @@ describe('against a judge that tries every order', () => {
       expect([operations, found.result]).toEqual([operations, truth ? 'linearizable' : 'violation']);
       if (found.result === 'violation') {
         expect(isLinearizable(found.smallest)).toBe(false);
-        // A fair proof: whatever of the rest comes back, it explains nothing.
+        // The counterexample must still fail when any other operations are added back.
         const some = operations.filter((one) => found.smallest.includes(one) || prng.chance(0.5));
         expect([operations, some, isLinearizable(some)]).toEqual([operations, some, false]);
       }
@@ -168,7 +167,7 @@ describe('large histories', () => {
     expect(checkLinearizability(operations)).toEqual({ result: 'linearizable' });
   });
 
-  it('one wrong answer near the end of a hot key', () => {
+  it('one wrong response near the end of a hot key', () => {
     const options = { operations: 4_000, keys: 1, clients: 10, unknown: 0.02, ...mix };
     const operations = honestHistory(new Prng(4), options);
     const place = operations.findLastIndex(
@@ -185,7 +184,7 @@ describe('large histories', () => {
   });
 });
 
-// Values that are not unique, all at once: nothing helps but trying.
+// Concurrent duplicate values defeat every shortcut.
 const hard = Array.from({ length: 60 }, (_, i) => [
   operation(`w ${i % 7}-${100 + (i % 5)} v${i % 6}`, i),
   operation(`cas ${i % 3}-${100 + (i % 4)} v${(i * 5) % 6} v${(i * 7) % 6}`, 100 + i),
@@ -203,7 +202,7 @@ describe('many writes of unknown outcome over few values', () => {
   });
   const reads = puts.map((_, i) => read(i, `a${(7 * i) % 4}`));
 
-  it('are not used up on values that nobody finds', () => {
+  it('are not spent on values that are never read', () => {
     const limits = { stepsMax: 100_000 };
     expect(checkLinearizability([...puts, ...reads], limits)).toEqual({ result: 'linearizable' });
     // The value has to come back once more than it was written.
@@ -211,7 +210,7 @@ describe('many writes of unknown outcome over few values', () => {
     expect(tooMany.result).not.toBe('linearizable');
   });
 
-  it('what comparing them costs counts as steps', () => {
+  it('are charged as steps when they are compared', () => {
     const values = ['a0', 'a1', 'a2', 'a3'];
     const swaps = values.flatMap((exp, i) =>
       values.flatMap((v, j) =>
@@ -236,13 +235,13 @@ describe('many writes of unknown outcome over few values', () => {
 });
 
 describe('limits', () => {
-  it('gives up after so many steps, the same way every time', () => {
+  it('gives up deterministically at the step limit', () => {
     const found = checkLinearizability(impossible, { stepsMax: 10_000 });
     expect(found).toEqual({ result: 'undecided', key: 'x', reason: 'gave up after 10000 steps' });
     expect(checkLinearizability(impossible, { stepsMax: 10_000 })).toEqual(found);
   });
 
-  it('gives up after so many configurations, and at a deadline', () => {
+  it('gives up at the configuration limit and at the deadline', () => {
     const few = checkLinearizability(impossible, { configurationsMax: 500 });
     expect(few).toMatchObject({ result: 'undecided', reason: 'gave up after 500 configurations' });
     let now = 0;
@@ -250,13 +249,13 @@ describe('limits', () => {
     expect(late).toMatchObject({ result: 'undecided', reason: 'gave up after 50 ms' });
   });
 
-  it('a violation of another key comes before', () => {
+  it('a violation on another key takes precedence', () => {
     const other = history('w 1-2 a', 'r 3-4 -').map((one) => ({ ...one, k: 'y' }));
     const limits = { stepsMax: 50_000 };
     expect(checkLinearizability([...other, ...impossible], limits)).toMatchObject({ key: 'y' });
   });
 
-  it('limits that make no sense', () => {
+  it('invalid limits are rejected', () => {
     expect(() => checkLinearizability([], { stepsMax: 0 })).toThrow('stepsMax is 0');
     expect(() => checkLinearizability([], { configurationsMax: Number.NaN })).toThrow(
       'configurationsMax is NaN',

@@ -1,25 +1,26 @@
-// What the search for an order remembers: never more than it saw, and no more than there is room for.
+// Tests the search's memoization: it never skips an unvisited configuration, and stays within its memory
+// budget.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { SearchBudget } from '../../src/sim/checkers/search/search-budget.js';
 import { VisitedConfigurations } from '../../src/sim/checkers/search/visited-configurations.js';
 
-describe('configurations seen', () => {
+describe('visited configurations', () => {
   const start = (budget = new SearchBudget()): ((...used: number[]) => boolean) => {
     const visited = new VisitedConfigurations(budget, false);
     return (...used) => visited.add(1, 5, [2, 3], used);
   };
 
-  it('the fewer optional operations were used, the more is new', () => {
+  it('count as new when fewer optional operations were used', () => {
     const add = start();
     expect([add(2, 0), add(0, 2), add(2, 0)]).toEqual([true, true, false]);
     expect([add(1, 1), add(2, 1), add(1, 2), add(3, 0)]).toEqual([true, false, false, false]);
-    // Takes the place of all the others, and of nothing that is not at least as much.
+    // This vector dominates all earlier ones.
     expect([add(1, 0), add(0, 0), add(0, 1), add(9, 9)]).toEqual([true, true, false, false]);
   });
 
-  it('as a list of all that were ever seen would have it', () => {
+  it('match a model that keeps every visit', () => {
     const prng = new Prng(1);
     for (let round = 0; round < 200; round++) {
       const add = start();
@@ -33,13 +34,13 @@ describe('configurations seen', () => {
     }
   });
 
-  it('are compared with a bounded number of others, at a price', () => {
+  it('are compared with a bounded number of others, and charged for it', () => {
     const budget = new SearchBudget({ stepsMax: 6_000_000 });
     const add = start(budget);
     const count = 5_000;
     for (let i = 0; i < count; i++) expect(add(i, count - i)).toBe(true);
     expect(budget.exhausted).toBeUndefined();
-    // The first thousand are known, all others might lead anywhere.
+    // Only the first thousand are remembered.
     expect([add(0, count), add(999, count), add(count - 1, 1)]).toEqual([false, false, true]);
     const little = new SearchBudget({ stepsMax: 1_000_000 });
     const addMore = start(little);
@@ -56,7 +57,7 @@ describe('configurations seen', () => {
     expect(budget.exhausted).toBe('gave up after 10 configurations');
   });
 
-  it('large ones take the room of several', () => {
+  it('count as several when they are large', () => {
     const budget = new SearchBudget({ configurationsMax: 100 });
     const visited = new VisitedConfigurations(budget, true);
     const pending = Array.from({ length: 1_000 }, (_, i) => i);

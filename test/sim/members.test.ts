@@ -1,5 +1,4 @@
-// Members that come and go, each story with its end: what churn in the simulator has found once, and what its
-// checker of the members says to worlds that break its property.
+// Regression tests for membership bugs found by simulated churn, and tests of the membership checker.
 
 import { describe, expect, it } from 'vitest';
 import { testCluster } from '../../src/sim/index.js';
@@ -12,7 +11,7 @@ import { Bench, type Fake } from './checkers-bench.js';
 import { planWith } from './regressions.js';
 import { errorOf } from './test-cluster-bench.js';
 
-/** Who must come to rest is who the members are then. */
+/** Without a core, the current members must converge. */
 function withoutCore(plan: Plan): Plan {
   const { core, ...rest } = plan;
   return rest;
@@ -40,21 +39,21 @@ const change = (atMs: number, what: MemberRequest['change'], node: number): Faul
 };
 
 describe('a node that joins', () => {
-  it('under the name of a member finds that one, and takes its place, whoever leads', () => {
+  it("with a member's name replaces that member, whichever node leads", () => {
     const faults = [join(2_000, 3, 'n1', 0), join(3_500, 4, 'n2', 1), join(5_000, 5, 'n3', 2)];
     const { violations, coverage } = run(3, faults);
     expect(violations).toEqual([]);
     expect(coverage).toMatchObject({ 'node joined': 3, 'removed while it led': 2 });
   });
 
-  it('under the name of a member is believed by its certificate', () => {
+  it("with a member's name is authenticated by its certificate", () => {
     const { violations, coverage } = run(3, [join(2_000, 3, 'n1', 0)], { knobs: { certificates: true } });
     expect(violations).toEqual([]);
     expect(coverage).toMatchObject({ 'node joined': 1 });
   });
 
-  // An address says nothing of who is there (jgroups-raft#24).
-  it('finds a member where one that formed the cluster was', () => {
+  // An address does not identify a member (jgroups-raft#24).
+  it("finds a new member at a founding member's address", () => {
     const { violations, coverage } = run(1, [
       ...[join(2_000, 1, 's1'), change(2_600, 'promote', 1), change(3_200, 'remove', 0)],
       ...[join(3_800, 0, 'm1'), change(4_400, 'promote', 0), change(5_000, 'remove', 1)],
@@ -65,7 +64,7 @@ describe('a node that joins', () => {
   });
 });
 
-it('a member that was damaged waits for nobody who is removed meanwhile', () => {
+it('a member under repair does not wait for a peer that is removed meanwhile', () => {
   const { machines } = planOf(2, { nodes: 5 });
   const faults: readonly Fault[] = [
     { kind: 'loss', atMs: 2_500, node: 4 },
@@ -78,8 +77,8 @@ it('a member that was damaged waits for nobody who is removed meanwhile', () => 
   expect(coverage).toMatchObject({ 'member votes again': 1 });
 });
 
-// A member is the same one at another address (jgroups-raft#24).
-it('a node that is behind learns where a leader is that has moved twice meanwhile', () => {
+// A member keeps its identity at a new address (jgroups-raft#24).
+it('a lagging node finds a leader that has moved twice meanwhile', () => {
   const moves = [2_155, 2_195].map((atMs) => change(atMs, 'move', 0));
   const operations = Array.from({ length: 12 }, (_, i): PlannedOperation => {
     return { atMs: 900 + 60 * i, client: 0, kind: 'put', key: 'key', condition: 'any', valueBytes: 50 };
@@ -97,7 +96,7 @@ it('a node that is behind learns where a leader is that has moved twice meanwhil
   expect(coverage).toMatchObject({ 'node joined': 1 });
 });
 
-it('a token lets one node in, whoever else has it', () => {
+it('a token admits only one node', () => {
   const second = { ...join(2_300, 4, 's2'), sharesToken: true } as Fault;
   const { violations, coverage } = run(3, [join(2_000, 3, 's1'), second]);
   expect(violations).toEqual([]);
@@ -114,7 +113,7 @@ it('a new leader refuses a change that needs a member which died before it was e
   await c.client().put('a', '1');
 });
 
-describe('the checker of the members', () => {
+describe('the membership checker', () => {
   const members = (roles: Readonly<Record<string, MemberRole>>, instance = '0', usedBy = 'a'): Uint8Array => {
     const ids = Object.entries(roles);
     return encodeMembers({
@@ -127,25 +126,25 @@ describe('the checker of the members', () => {
     });
   };
   const first = members({ a: 'voter', b: 'voter' });
-  /** Node `a` commits entries 2 and 3, which say who the members are. */
+  /** Node `a` commits the configuration entries 2 and 3. */
   const found = (second: Uint8Array, more: Partial<Fake> = {}): string[] => {
     const fake = { term: 2, terms: [1, 2, 2], committed: 3, configurations: { 2: first, 3: second } };
     return new Bench().see('a', { ...fake, configurationIndex: 3, ...more }).ids;
   };
 
-  it('wants changes of who votes to go over a joint configuration', () => {
+  it('requires voter changes to use a joint configuration', () => {
     expect(found(members({ a: 'voter', b: 'leaving' }))).toEqual([]);
     expect(found(members({ a: 'voter', b: 'voter', c: 'newcomer' }))).toEqual([]);
     expect(found(members({ a: 'voter' }))).toEqual(['members']);
     expect(found(members({ a: 'voter', b: 'voter', c: 'voter' }))).toEqual(['members']);
   });
 
-  it('wants a node to go by the newest entry in its log', () => {
+  it('requires a node to use the latest configuration in its log', () => {
     expect(found(first, { configurationIndex: 2 })).toEqual(['members']);
     expect(found(first, { configurationIndex: 4 })).toEqual(['members']);
   });
 
-  it('wants a leader to commit an entry of its own term first', () => {
+  it('requires a leader to commit an entry of its own term first', () => {
     const leader = { role: 'leader', term: 2, terms: [1, 2, 2], configurations: { 3: first } };
     const seen = (committed: number): string[] =>
       new Bench().see('b', { term: 2 }).see('a', { ...leader, committed, configurationIndex: 3 }).ids;
@@ -153,12 +152,12 @@ describe('the checker of the members', () => {
     expect(seen(1)).toContain('members');
   });
 
-  it('wants an id to be that of one folder, and a token to let one node in', () => {
+  it('requires an id to belong to one directory, and a token to admit one node', () => {
     expect(found(members({ a: 'voter', b: 'voter' }, '1'))).toEqual(['identity', 'identity']);
     expect(found(members({ a: 'voter', b: 'voter' }, '0', 'b'))).toEqual(['identity']);
   });
 
-  it('wants the members as of an index to be the same on every node', () => {
+  it('requires all nodes to agree on the members at each index', () => {
     const applied = { applied: 3, members: { index: 3, payload: first } };
     expect(found(first, applied)).toEqual([]);
     expect(found(first, { ...applied, members: { index: 2, payload: first } })).toEqual(['members']);

@@ -1,5 +1,5 @@
-// What went wrong with members in other systems, as far as it takes whole nodes to tell it, and what a change
-// costs those who write meanwhile. Stories of the core alone are in test/raft/membership-bugs.test.ts.
+// Membership bugs from other systems that need whole nodes to reproduce, and the effect of changes on
+// concurrent writes. Raft-only cases are in test/raft/membership-bugs.test.ts.
 
 import { expect, test } from 'vitest';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
@@ -12,7 +12,7 @@ function nodesOf(c: TestCluster): [string, string, string, ...string[]] {
   return [c.leader, ...c.nodes.filter((node) => node !== c.leader)] as [string, string, string];
 }
 
-/** A new leader makes no change that needs somebody who has yet to answer it. */
+/** A new leader rejects changes that depend on a member it has not heard from yet. */
 async function untilHeard(c: TestCluster): Promise<void> {
   const raft = c.machines.find(({ name }) => name === c.leader)?.node?.raft;
   await c.waitFor(() => raft?.progress().every(({ hasAnswered }) => hasAnswered));
@@ -29,7 +29,7 @@ test('nats-server#7545: a removal, a partition and kills together lose nothing',
   await untilHeard(c);
   c.partition([leader, removed, witness], behind);
   await kv.put('a', 'acknowledged');
-  // Those behind are not missed yet: the change is begun, and cannot be committed without them.
+  // The leader has not noticed the partition yet, so it starts a change that it cannot commit.
   const removal = kv.members.remove(removed);
   const machine = c.machines.find(({ name }) => name === witness);
   await c.waitFor(() => machine?.node?.raft?.configuration.outgoingVoters);
@@ -46,7 +46,7 @@ test('nats-server#7545: a removal, a partition and kills together lose nothing',
   await untilEqual(c);
 });
 
-test('nats-server#7567: who loses power knows what it acknowledged, while the leader is paused', async () => {
+test('nats-server#7567: a node keeps its acknowledgements across a power loss while the leader is paused', async () => {
   await using c = await testCluster();
   const kv = c.client({ timeoutMs: 30_000 });
   const [leader, witness, behind] = nodesOf(c);
@@ -88,7 +88,7 @@ test('replacing a follower, and then the leader, leaves no gap over 100 ms in th
   const kv = c.client();
   await kv.put('count', '0');
   let [isWriting, written, gapMs] = [true, 0, 0];
-  // Each writer for itself: one that is held up does not hide behind the other.
+  // Measure each writer separately, so that one cannot hide the other's stall.
   const write = async (): Promise<void> => {
     while (isWriting) {
       const sinceMs = c.now;

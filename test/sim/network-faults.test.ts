@@ -1,5 +1,5 @@
-// What may be wrong with single ways: clogged, narrow, half open, lossy by themselves, flapping; and the
-// named shapes of partitions.
+// Tests faults on single routes (clogged, throttled, half-open, lossy, flapping) and the named partition
+// topologies.
 
 import { describe, expect, it } from 'vitest';
 import type { LinkId, Network, NetworkHandler } from '../../src/base/env.js';
@@ -25,7 +25,7 @@ const back: Way = ['b', 'a'];
 class Host {
   readonly process: VirtualProcess;
   readonly network: Network;
-  /** First byte of each message, and when it came; microseconds. */
+  /** The first byte and arrival time of each message. */
   readonly received: (readonly [first: number, atUs: number])[] = [];
   readonly heard: string[] = [];
   outbound: LinkId | undefined;
@@ -77,7 +77,7 @@ function build() {
     log: (what) => log.push(what),
     leader: () => undefined,
   });
-  /** Begins a fault that lasts so long. */
+  /** Starts a fault that lasts `forMs`. */
   const begin = (forMs: number, fault: (atMs: number, untilMs: number) => NetworkFault): void => {
     const atMs = scheduler.nowUs / 1000;
     faults.begin(fault(atMs, atMs + forMs));
@@ -85,7 +85,7 @@ function build() {
   return { scheduler, network, a, b, faults, begin };
 }
 
-describe('ways', () => {
+describe('routes', () => {
   it('that are clogged deliver in one burst, in order, and no link breaks', () => {
     const { scheduler, a, b, begin } = build();
     begin(8_000, (atMs, untilMs) => ({ kind: 'clog', atMs, untilMs, ways: [there] }));
@@ -101,7 +101,7 @@ describe('ways', () => {
     expect(a.heard).toEqual(['dialed']);
   });
 
-  it('that are narrow take as long as the bytes need, and refuse what is too much at once', () => {
+  it('that are throttled delay messages by their size, and reject a send when the buffer is full', () => {
     const { scheduler, a, b, begin } = build();
     const width = { bytesPerSecond: 10_000, bufferBytesMax: 6_000 };
     begin(10_000, (atMs, untilMs) => ({ kind: 'throttle', atMs, untilMs, ways: [there], ...width }));
@@ -117,7 +117,7 @@ describe('ways', () => {
     expect(b.firsts).toEqual([1, 2, 4]);
   });
 
-  it('that are half open swallow everything without an error, until the link breaks', () => {
+  it('that are half-open silently drop everything until the link breaks', () => {
     const { scheduler, a, b, begin } = build();
     begin(20_000, (atMs, untilMs) => ({ kind: 'halfOpen', atMs, untilMs, ways: [there] }));
     for (let i = 0; i < 10; i++) {
@@ -126,7 +126,7 @@ describe('ways', () => {
     }
     expect(b.received).toEqual([]);
     expect(a.heard).toEqual(['dialed']);
-    // The other direction of the same link is as good as ever.
+    // The other direction of the link still works.
     b.network.send(b.inbound ?? 0, new Uint8Array([7]));
     runFor(scheduler, 10_000);
     expect(a.firsts).toEqual([7]);
@@ -137,14 +137,14 @@ describe('ways', () => {
     expect(b.firsts).toEqual([9]);
   });
 
-  it('that are reset lose what is on its way and are dialed anew', () => {
+  it('that are reset lose messages in flight and are redialed', () => {
     const { scheduler, a, faults } = build();
     faults.begin({ kind: 'reset', atMs: 0, ways: [back] });
     runFor(scheduler, 3_000_000);
     expect(a.heard).toEqual(['dialed', 'closed', 'dialed']);
   });
 
-  it('lose messages by themselves, and not elsewhere', () => {
+  it('that are lossy do not affect other routes', () => {
     const { scheduler, network, begin } = build();
     const worse = { loss: 0.5, duplication: 0, reordering: 0, latencyFactor: 10 };
     begin(1_000, (atMs, untilMs) => ({ kind: 'conditions', atMs, untilMs, ways: [there], ...worse }));
@@ -155,7 +155,7 @@ describe('ways', () => {
     expect(network.wayOf(...there).conditions).toBeUndefined();
   });
 
-  it('that flap are shut and open in turn, and open in the end', () => {
+  it('that flap alternate between cut and open, and end open', () => {
     const { scheduler, network, begin } = build();
     const rhythm = { periodMs: 1_000, shutMs: 300 };
     begin(2_600, (atMs, untilMs) => ({ kind: 'flap', atMs, untilMs, ways: [there], ...rhythm }));
@@ -169,7 +169,7 @@ describe('ways', () => {
     expect(network.isBlocked('a', 'b')).toBe(false);
   });
 
-  it('are whole again when the world heals, whatever was on', () => {
+  it('recover from every fault on healing', () => {
     const { scheduler, network, a, b, faults, begin } = build();
     const span = { atMs: 0, untilMs: 1e9, ways: [there, back] };
     begin(0, () => ({ kind: 'cut', ...span }));
@@ -189,7 +189,7 @@ describe('ways', () => {
   });
 });
 
-describe('shapes', () => {
+describe('topologies', () => {
   const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
   const openWays = (ways: readonly Way[]): string[] => {
     const cut = new Set(ways.map(([from, to]) => `${from}>${to}`));
@@ -197,13 +197,13 @@ describe('shapes', () => {
       .map(([from, to]) => `${from}>${to}`)
       .filter((way, i, all) => all.indexOf(way) === i && !cut.has(way));
   };
-  /** With how many others each node can talk, ascending. */
+  /** The number of peers that each node can reach, ascending. */
   const degrees = (ways: readonly Way[]): number[] => {
     const open = openWays(ways);
     return nodes.map((name) => open.filter((way) => way.startsWith(`${name}>`)).length).sort((a, b) => a - b);
   };
 
-  it('are what they are called', () => {
+  it('match their names', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = new Prng(seed);
       expect(degrees(topologyWays(random, 'star', nodes))).toEqual([1, 1, 1, 1, 4]);

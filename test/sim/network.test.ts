@@ -1,5 +1,4 @@
-// The virtual network: ordered links that can break, partitions of every shape, and dialing that goes on by
-// itself.
+// Tests the virtual network: ordered links that can break, arbitrary partitions, and automatic redialing.
 
 import { beforeEach, describe, expect, it } from 'vitest';
 import { linkBacklogBytes, type LinkId, type Network, type NetworkHandler } from '../../src/base/env.js';
@@ -12,7 +11,7 @@ import { processOn, runFor } from './world.js';
 
 const calm: Conditions = { latencyUsMin: 100, latencyUsMean: 100, loss: 0, duplication: 0, reordering: 0 };
 
-/** A node that writes down what it hears. */
+/** A node that records what it receives. */
 class Host {
   readonly process: VirtualProcess;
   readonly network: Network;
@@ -80,7 +79,7 @@ describe('links in mode tcp', () => {
     expect(b.received).toEqual(numbers(500));
   });
 
-  it('lose a suffix and break when a message is lost, tell both ends, and are dialed again', () => {
+  it('lose a suffix and break when a message is lost, notify both ends, and are redialed', () => {
     const { scheduler, world, a, b } = build('tcp');
     world.conditions.loss = 0.02;
     for (const i of numbers(300)) a.send(i);
@@ -96,7 +95,7 @@ describe('links in mode tcp', () => {
     expect(b.received).toEqual([7]);
   });
 
-  it('deliver what was sent before an orderly end, then tell the other side only', () => {
+  it('deliver what was sent before a close, then notify only the other side', () => {
     const { scheduler, a, b } = build('tcp');
     for (const i of numbers(5)) a.send(i);
     a.network.stopDialing('b');
@@ -108,7 +107,7 @@ describe('links in mode tcp', () => {
     expect(a.heard).toEqual(['dialed b']);
   });
 
-  it('refuse what is over the buffer, and count what waits', () => {
+  it('reject sends beyond the buffer size, and count buffered bytes', () => {
     const { a } = build('tcp');
     const large = new Uint8Array(9 * 1024 * 1024);
     const link = a.outbound ?? 0;
@@ -119,7 +118,7 @@ describe('links in mode tcp', () => {
 });
 
 describe('links in mode datagram', () => {
-  it('lose, double and overtake single messages, but never the first', () => {
+  it('lose, duplicate and reorder single messages, but never the first', () => {
     const { scheduler, a, b } = build('datagram', { loss: 0.3, duplication: 0.3, reordering: 0.3 });
     for (const i of numbers(300)) {
       a.send(i);
@@ -186,7 +185,7 @@ describe('partitions', () => {
     expect(a.received).toEqual([]);
   });
 
-  it('overlap: a way is open again when the last of them is over', () => {
+  it('can overlap: a route reopens when the last one ends', () => {
     const { scheduler, a, b } = world;
     world.world.block([['a', 'b']]);
     world.world.block([['a', 'b']]);
@@ -217,7 +216,7 @@ describe('processes that die', () => {
     expect(dark.a.heard.slice(1, 3)).toEqual(['outbound closed', 'unreachable b']);
   });
 
-  it('are found again by those that keep dialing, and get nothing that was meant for the one before', () => {
+  it('are reconnected after a restart, and get no messages meant for the old process', () => {
     const { scheduler, world, a, b } = build('tcp');
     for (const i of numbers(20)) a.send(i);
     b.process.kill();
@@ -232,7 +231,7 @@ describe('processes that die', () => {
 });
 
 describe('clients', () => {
-  it('open links, talk over them, and hear of refusals and ends', () => {
+  it('open links, exchange messages, and are notified of refusals and closes', () => {
     const { scheduler, world, b } = build('tcp');
     const process = processOn(scheduler, 'c1', 100);
     const heard: string[] = [];
@@ -256,7 +255,7 @@ describe('clients', () => {
     expect(links.send(first, new Uint8Array(1))).toBe(false);
   });
 
-  it('and the node hears when its backlog has left, once for each', () => {
+  it('the node is notified once each time a backlog drains', () => {
     const { scheduler, world, a, b } = build('tcp');
     const process = processOn(scheduler, 'c1', 100);
     let received = 0;
@@ -275,7 +274,7 @@ describe('clients', () => {
     while (!b.heard.includes('drained')) runFor(scheduler, 10);
     expect([b.network.bufferedBytes(link), received]).toEqual([0, 4 * linkBacklogBytes]);
     b.network.send(link, new Uint8Array(1));
-    // Links between nodes have nobody to tell: no event is made for them.
+    // Peer links have no drain callback, so no event is scheduled for them.
     const { eventCount } = scheduler;
     for (let i = 0; i < 3; i++) a.network.send(a.outbound ?? 0, new Uint8Array(linkBacklogBytes));
     runFor(scheduler, 100_000);

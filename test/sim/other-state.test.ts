@@ -1,5 +1,5 @@
-// A member whose state is another one than that of the others, by damage that no check of a record sees: the
-// production nodes in the virtual world notice it, the one that is wrong stops, and is supplied anew.
+// Tests state divergence that no record check can see. The nodes detect it, and the wrong one stops and is
+// rebuilt.
 
 import { describe, expect, it } from 'vitest';
 import type { NodeEvent } from '../../src/server/events.js';
@@ -27,13 +27,13 @@ class Stage {
     return this.world.machines.find(({ node }) => node?.raft?.role === 'leader');
   }
 
-  /** All machines have this figure, and the same. */
+  /** Whether all machines have this value, and it is equal. */
   isSame(figureOf: (machine: Machine) => unknown): boolean {
     const figures = new Set(this.world.machines.map(figureOf));
     return figures.size === 1 && !figures.has(undefined);
   }
 
-  /** Events happen until `what` holds; false when it does not within `forMs`. */
+  /** Runs events until `what` holds. Returns false if it does not within `forMs`. */
   until(what: () => boolean, forMs = 20_000): boolean {
     const { scheduler } = this.world;
     const untilUs = scheduler.nowUs + forMs * 1_000;
@@ -45,7 +45,7 @@ class Stage {
     return this.seen.filter(({ event }) => event.kind === kind);
   }
 
-  /** Its state is not what its entries make of it, which shows in each entry from here on. */
+  /** Alters the node's state, so that its hash differs for every later entry. */
   spoil({ node }: Machine): void {
     const stateMachine = node?.stateMachine as unknown as { stateLow: number };
     stateMachine.stateLow ^= 1;
@@ -55,11 +55,11 @@ class Stage {
   }
 }
 
-describe('a member with another state', () => {
+describe('a member with a diverged state', () => {
   it.each([
     ['a follower', false],
     ['the leader', true],
-  ])('%s stops, is supplied anew, and all agree again', (_, isLeader) => {
+  ])('%s stops, is rebuilt, and all agree again', (_, isLeader) => {
     const stage = new Stage();
     const { machines } = stage.world;
     const atRest = (): boolean =>
@@ -71,7 +71,7 @@ describe('a member with another state', () => {
     if (wrong === undefined) throw new Error('there is nobody to spoil');
     stage.spoil(wrong);
     expect(stage.until(() => stage.told('damageNoted').length > 0)).toBe(true);
-    // Known at its next start before anything else is done about it, and nothing is answered from here on.
+    // The divergence is recorded for the next start before anything else happens, and the node stops serving.
     expect(stage.told('nodeFailed')).toEqual([]);
     expect(wrong.node?.raft?.role).toBe(isLeader ? 'leader' : 'follower');
     let reason: string | undefined;
@@ -89,7 +89,7 @@ describe('a member with another state', () => {
     expect(stage.told('nodeFailed')).toHaveLength(1);
   });
 
-  it('takes no writes any more where it leads and nobody takes over', () => {
+  it('accepts no more writes if it leads and no peer takes over', () => {
     const stage = new Stage();
     expect(stage.until(() => (stage.leader?.node?.stateMachine?.appliedIndex ?? 0) > 1)).toBe(true);
     const { leader: wrong } = stage;
@@ -100,7 +100,7 @@ describe('a member with another state', () => {
       services: { api: { refuseWrite(command: object): unknown } };
       replica: { raft: { state: { role: { transfer: unknown } } } };
     };
-    // What the core does when the other member is not there in time.
+    // Raft does this when the transfer target does not respond in time.
     replica.raft.state.role.transfer = undefined;
     expect(wrong.node?.raft?.role).toBe('leader');
     const operation = { kind: 'put', key: 'k', value: new Uint8Array() };
@@ -108,8 +108,8 @@ describe('a member with another state', () => {
   });
 });
 
-describe('a member that is told once that its history is another one', () => {
-  it('goes on: it may be a wrong bit', () => {
+describe('a member that gets one report of a conflicting history', () => {
+  it('keeps running, because it may be a bit flip', () => {
     const stage = new Stage();
     const hasBegun = (): boolean =>
       stage.leader !== undefined && stage.isSame(({ node }) => node?.stateMachine?.stateHash);

@@ -1,4 +1,4 @@
-// Plans as files: what was written is read back unchanged, and whatever is wrong is refused with its place.
+// Tests plan files: plans survive a round trip, and errors are rejected with their path.
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -7,7 +7,7 @@ import { readPlan, writePlan } from '../../src/sim/plan/file.js';
 import { planOf } from '../../src/sim/plan/draw.js';
 import { regressions } from './regressions.js';
 
-/** A drawn plan as plain data, to be spoiled. */
+/** A generated plan as plain data, for tests to modify. */
 function planData(): Record<string, unknown> {
   const options = { safetyMs: 20_000, nodes: 5, families: ['kill', 'partition', 'storm', 'clientPause'] };
   return JSON.parse(writePlan(planOf(1, options))) as Record<string, unknown>;
@@ -39,7 +39,7 @@ function refusalOfText(text: string): string {
 }
 
 describe('a plan that is written and read', () => {
-  it('is the same plan, for every drawn one', () => {
+  it('is unchanged, for every generated plan', () => {
     for (let seed = 1; seed <= 500; seed++) {
       const plan = planOf(seed);
       expect(readPlan(writePlan(plan))).toEqual(plan);
@@ -60,7 +60,7 @@ describe('a plan that is written and read', () => {
     for (const line of lines) expect(line.length).toBeLessThan(4_000);
   });
 
-  it('knows every fault that there is', () => {
+  it('supports every kind of fault', () => {
     const unknown = { ...planOf(3), faults: [{ kind: 'flood', atMs: 0 }] };
     expect(() => readPlan(JSON.stringify(unknown))).toThrow(`the known faults are ${faultKinds.join(', ')}`);
   });
@@ -78,8 +78,8 @@ describe('a plan is accepted', () => {
   });
 });
 
-describe('a plan is refused', () => {
-  it('when it is no JSON, no object, or too long', () => {
+describe('a plan is rejected', () => {
+  it('when it is not JSON, not an object, or too long', () => {
     expect(refusalOfText('{"seed": 1,')).toMatch(/not a plan: it is not JSON/);
     expect(refusalOfText('[]')).toMatch(/not an object/);
     expect(refusalOfText('null')).toMatch(/not an object/);
@@ -172,7 +172,7 @@ describe('a plan is refused', () => {
     );
   });
 
-  it('when a fault ends before it begins, hits nobody, or cuts an unknown host', () => {
+  it('when a fault ends before it begins, or names an unknown node or host', () => {
     const { faults: drawn, ...plan } = planOf(1, { safetyMs: 5_000, nodes: 3, families: [] });
     const refusal = (fault: object): string =>
       refusalOfText(JSON.stringify({ ...plan, faults: [...drawn, fault] }));

@@ -1,4 +1,4 @@
-// Plans are drawn within what may be demanded of them afterwards, and as varied as they are meant to be.
+// Tests that generated plans are survivable and as varied as intended.
 
 import { describe, expect, it } from 'vitest';
 import { checkAtlas, damagedBy, damagedMax } from '../../src/sim/plan/fault-atlas.js';
@@ -32,7 +32,7 @@ describe('plans', () => {
     }
   });
 
-  it('have the shape that was chosen, whatever the seed would draw', () => {
+  it('use the chosen scenario, whatever the seed would pick', () => {
     for (const shape of shapeNames) {
       for (let seed = 1; seed <= 20; seed++) {
         const plan = planOf(seed, { shape });
@@ -64,7 +64,7 @@ describe('plans', () => {
     }
   });
 
-  it('have transactions of all kinds in some runs, asked by several clients at one moment', () => {
+  it('have transactions of all kinds in some runs, sent by several clients at once', () => {
     const transactions = plans.flatMap(({ operations }) =>
       operations.filter(({ steps }) => steps !== undefined),
     );
@@ -75,7 +75,7 @@ describe('plans', () => {
     expect(withSome).toBeLessThan(0.5);
   });
 
-  it('use every kind of fault, in time and by time', () => {
+  it('use every kind of fault, within the safety phase and sorted by time', () => {
     const kinds = new Set(plans.flatMap(({ faults }) => faults.map(({ kind }) => kind)));
     expect([...kinds].sort()).toEqual([...faultKinds].sort());
     for (const { faults, safetyMs } of plans) {
@@ -88,7 +88,7 @@ describe('plans', () => {
     }
   });
 
-  it('damage a minority at most, and nothing of a cluster of one', () => {
+  it('corrupt at most a minority, and never a single-node cluster', () => {
     for (const { machines, faults } of plans) {
       checkAtlas(machines.length, faults);
       expect(damagedBy(faults).length).toBeLessThanOrEqual(damagedMax(machines.length));
@@ -97,26 +97,26 @@ describe('plans', () => {
     expect([1, 3, 5, 7].map(damagedMax)).toEqual([0, 1, 2, 3]);
   });
 
-  it('want rest of a majority that nothing is done to any more', () => {
+  it('require convergence of a fault-free majority', () => {
     for (const { machines, core, faults } of plans) {
       if (core === undefined) continue;
       const others = core.others.map(({ node }) => node);
       expect([...core.nodes, ...others].sort()).toEqual(machines.map((_, i) => i));
       expect(core.nodes.length).toBeGreaterThan(machines.length / 2);
-      // Who refills itself waits for all others, so that nobody may be missing.
+      // A repair waits for all other members, so none may be missing.
       if (damagedBy(faults).length > 0) expect(others).toEqual(damagedBy(faults));
     }
     expect(share(({ core }) => core !== undefined)).toBeGreaterThan(0.2);
   });
 
-  it('turn knobs only as far as a node would start with', () => {
+  it('use only settings that a node accepts', () => {
     for (const { knobs } of plans) expect(() => nodeConfigOf(knobs)).not.toThrow();
     expect(share(({ knobs }) => knobs.snapshotLogEntriesMax === 10)).toBeGreaterThan(0.2);
     expect(share(({ knobs }) => knobs.electionTimeoutMsMin === 60)).toBeGreaterThan(0.01);
   });
 });
 
-describe('the atlas', () => {
+describe('the corruption limits', () => {
   const wipe = (node: number): Fault => ({
     ...{ kind: 'damage', atMs: 1, node, downMs: 1, damage: 'wipe', position: 0 },
   });
@@ -124,7 +124,7 @@ describe('the atlas', () => {
     ...{ kind: 'damage', atMs: 1, node, downMs: 1, damage: 'bitFlip', position: 0 },
   });
 
-  it('refuses plans that nobody could survive, and says what is wrong', () => {
+  it('reject plans that no cluster could survive, with the reason', () => {
     expect(() => checkAtlas(3, [rot(0), rot(0)])).not.toThrow();
     expect(() => checkAtlas(3, [rot(0), rot(1)])).toThrow(
       /corrupts 2 of 3 machines, but the cluster survives at most 1/,

@@ -1,5 +1,5 @@
-// What a client is promised by reads that ask nobody: whoever answers, it sees no less than it has written or
-// seen, also beside a follower that lags behind, and after the leader is gone.
+// Tests local reads: a client never sees a state older than one it has written or seen, even on a lagging
+// follower or after a failover.
 
 import { expect, test } from 'vitest';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
@@ -14,12 +14,12 @@ interface Lagging {
   readonly others: readonly string[];
 }
 
-/** All hold a = old; then one follower hears of nothing any more, and still answers clients. */
+/** All nodes hold a = old. One follower is then cut off from its peers, but still serves clients. */
 async function withLagging(): Promise<Lagging> {
   const c = await testCluster();
   await c.client({ name: 'first' }).put('a', 'old');
   await c.waitFor(() => c.nodes.every((node) => (c.status(node).revision ?? 0) > 0));
-  // So that reads of a bounded age may be answered there.
+  // Lets the follower serve bounded-staleness reads.
   for (let i = 0; i < 10; i++) await c.client().get('a', { readFrom: 'nearest' });
   const follower = c.nodes.find((node) => node !== c.leader) ?? '';
   const others = c.nodes.filter((node) => node !== follower);
@@ -50,7 +50,7 @@ test.each(levels)('a lagging follower does not show a client less than it has wr
   expect((await kv.get('a', level))?.text()).toBe('new');
 });
 
-test('who has seen nothing newer is shown what the follower has', async () => {
+test("a client that has seen nothing newer gets the follower's state", async () => {
   const world = await withLagging();
   await using c = world.c;
   await c.client().put('a', 'new');
@@ -59,7 +59,7 @@ test('who has seen nothing newer is shown what the follower has', async () => {
   expect((await kv.get('a', stale))?.text()).toBe('old');
 });
 
-test('what a watch has told, a read of any level shows', async () => {
+test('a read at any level includes what a watch has delivered', async () => {
   const world = await withLagging();
   await using c = world.c;
   const kv = c.client({ name: 'watcher' });
@@ -86,7 +86,7 @@ test('after a failover a client sees what it has written, and reads on', async (
   }
 });
 
-test('a leader that stood still within a read shows no later one the past (etcd#20418)', async () => {
+test('a leader paused during a read does not serve stale data to a later read (etcd#20418)', async () => {
   await using c = await testCluster();
   const writer = c.client();
   for (let step = 0; step < 12; step++) {
@@ -100,7 +100,7 @@ test('a leader that stood still within a read shows no later one the past (etcd#
     await c.advance(step / 4);
     c.pause(old);
     await writer.put('a', 'new');
-    // It finds this one beside the acknowledgements for the early one.
+    // The leader sees this read together with the acknowledgements for the earlier one.
     const late = reader.get('a');
     await c.advance(5);
     c.resume(old);

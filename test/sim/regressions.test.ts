@@ -1,4 +1,4 @@
-// The plans that once broke something must never break it again.
+// Replays every plan that once found a bug.
 
 import { expect, it } from 'vitest';
 import { runSimulation } from '../../src/sim/run/simulator.js';

@@ -1,5 +1,5 @@
-// The track record: every plan that once broke something, thinned out to what it takes, with what it found.
-// Plans and not seeds, because what a seed means changes whenever the drawing of plans does.
+// Every plan that once found a bug, shrunk and described. Plans are stored instead of seeds, because a seed's
+// plan changes whenever the generator does.
 
 import { planOf } from '../../src/sim/plan/draw.js';
 import { theLeader, type Fault } from '../../src/sim/plan/faults.js';
@@ -12,7 +12,7 @@ export interface Regression {
   readonly plan: Plan;
 }
 
-/** The ordinary world of a seed without clients, with only these faults in it. */
+/** A seed's plan without clients, and with only these faults. */
 export function planWith(seed: number, faults: readonly Fault[], safetyMs = 8_000): Plan {
   const plan = planOf(seed, { nodes: 3, safetyMs, healMs: 12_000 });
   // Everything heals at the end, whatever else the seed says.
@@ -74,11 +74,11 @@ function damageBehindRemoval(): Plan {
   return { ...withPuts(plan), spares: [] };
 }
 
-/** The disk of the leader fills and stays so for ever, while the others have room. */
+/** The leader's disk fills permanently, while the others have free space. */
 function leaderWithFullDisk(): Plan {
   const { position: node } = theLeader;
   const plan = withPuts(planWith(1, [{ kind: 'fullDisk', atMs: 6_000, untilMs: 8_000, node, freeBytes: 0 }]));
-  // Of the seed it leads.
+  // With this seed, that node is the leader.
   return { ...plan, core: { nodes: [0, 1], others: [{ node: 2, state: 'sick' }] } };
 }
 

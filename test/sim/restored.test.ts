@@ -1,6 +1,5 @@
-// Clusters that are lost for good in the middle of load, and begin again: with a backup that
-// was made earlier while they served, or with the best of what the disks of some nodes hold. Clients, holders
-// of a lock and watches go on over it. What each of them may count on: design §17, "Restore".
+// Destroys clusters under load and restores them, from an earlier online backup or from the best surviving
+// disk. Clients, lock holders and watches continue across the restore.
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -11,17 +10,17 @@ import { saveFolderOf } from './survivors.js';
 import { torment, trouble } from './torment.js';
 import { raisedByMin, raiseOf, type Restored, WrittenLedger } from './written-ledger.js';
 
-/** `KVORUM_SEEDS` asks for more. */
+/** Set `KVORUM_SEEDS` to run more. */
 const seeds = Math.max(12, Number(process.env['KVORUM_SEEDS'] ?? 0));
 const keys = ['data/a', 'data/b', 'data/c', 'data/d'];
 
-/** What a story is told of, and by whom. */
+/** The clients of a scenario and what they observed. */
 interface Load {
   readonly c: TestCluster;
   readonly ledger: WrittenLedger;
   isOver: boolean;
   readonly wrong: string[];
-  /** The lock, as each holder has it. */
+  /** Each holder's lock handle. */
   readonly held: Lock[];
 }
 
@@ -44,7 +43,7 @@ async function write(load: Load, random: Prng, name: string): Promise<void> {
   }
 }
 
-/** Takes the lock again and again, and writes what only its holder may write. */
+/** Repeatedly acquires the lock and makes guarded writes. */
 async function hold(load: Load, random: Prng, name: string): Promise<void> {
   const { c, ledger, held, wrong } = load;
   const kv = c.client({ timeoutMs: 1_000 });
@@ -53,7 +52,7 @@ async function hold(load: Load, random: Prng, name: string): Promise<void> {
     const lock = await kv.lock('job', { ttlMs: 2_000, waitMs: 1_000 }).catch(ignoreFailure);
     if (lock === undefined) continue;
     const { token } = lock;
-    // A holder of the old cluster may not have heard of its end: then only what it guards is safe.
+    // A holder from the old cluster may not know that it is gone. Only its guarded writes are safe then.
     const other = held.find((one) => one.isHeld && one.token > raisedByMin === token > raisedByMin);
     if (other !== undefined) wrong.push(`${c.now}: ${token} has the lock, and ${other.token} still has it`);
     held.push(lock);
@@ -68,9 +67,9 @@ async function hold(load: Load, random: Prng, name: string): Promise<void> {
 }
 
 interface Watcher {
-  /** As its reader knows them. */
+  /** The entries as the watcher knows them. */
   readonly entries: Map<string, string>;
-  /** Why it was told everything anew, in which life of the cluster. */
+  /** The reason for each resync, and the cluster in which it happened. */
   readonly resyncs: string[];
 }
 
@@ -97,7 +96,7 @@ function ignoreFailure(error: unknown): undefined {
   if (!KvorumError.is(error)) throw error;
 }
 
-/** A backup that is made while the cluster serves, which then goes on for a while, and is lost. */
+/** Takes an online backup, lets the cluster run for a while, and then destroys it. */
 async function loseAll(c: TestCluster, random: Prng, operator: KvorumClient): Promise<Restored> {
   await trouble(c, random, c.now + random.integer(500, 4_000));
   const making = save(c, operator);
@@ -124,12 +123,13 @@ async function save(c: TestCluster, kv: KvorumClient): Promise<{ pieces: Uint8Ar
   }
 }
 
-/** No node comes back, and of some the disks are left. */
+/** All nodes are lost, but some disks survive. */
 async function rescue(c: TestCluster, random: Prng): Promise<Restored> {
   await trouble(c, random, c.now + random.integer(500, 5_000));
   const left = c.nodes.filter(() => random.chance(0.5));
   const survivors = left.length > 0 ? left : [random.pick(c.nodes)];
-  // What one of them has applied was committed; if they are most of them, one has all that ever was.
+  // Anything that a survivor applied was committed. If a majority survives, one of them has every committed
+  // entry.
   const applied = survivors.map((node) => c.status(node).revision ?? 0);
   const through = 2 * survivors.length > c.nodes.length ? Infinity : Math.max(...applied);
   const restored = { atMs: c.now, through, isAll: false };
@@ -158,7 +158,7 @@ async function story(seed: number): Promise<{ load: Load; watchers: Watcher[] }>
   await ledger.note({ key: 'data/a', value: 'first', calledMs: 0, token: undefined }, async () => {
     return (await operator.put('data/a', 'first')).revision;
   });
-  // One that begins only in the new cluster has nothing to be told.
+  // A watch that started only in the new cluster would need no resync.
   await Promise.all(watches.map(({ started }) => started));
   ledger.restored = await (random.chance(0.5) ? loseAll(c, random, operator) : rescue(c, random));
   await c.advance(random.integer(0, 5_000));
@@ -187,12 +187,12 @@ describe('a cluster that was lost and restored', () => {
   const done: Load[] = [];
 
   test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
-    'has what was saved, once, and everybody hears of it: seed %i',
+    'has each saved write once, and notifies every client: seed %i',
     async (seed) => {
       const { load, watchers } = await story(seed);
       expect(load.wrong).toEqual([]);
       expect(watchers.map(({ resyncs }) => resyncs)).toEqual([['restored new'], ['restored new']]);
-      // Each holds its whole cluster: thousands would not fit.
+      // Each result retains its whole cluster, so thousands would not fit in memory.
       if (seed <= 12) done.push(load);
     },
   );
@@ -204,7 +204,7 @@ describe('a cluster that was lost and restored', () => {
     expect(new Set(done.map(({ ledger }) => ledger.restored?.isAll)).size).toBe(2);
   });
 
-  test('has from its folders a write of which no disk knew that it was committed', async () => {
+  test('recovers from its directories a write that no disk recorded as committed', async () => {
     await using c = await testCluster({ seed: 1 });
     const { revision } = await c.client().put('a', 'acknowledged');
     for (const node of c.nodes) c.kill(node);
@@ -215,7 +215,7 @@ describe('a cluster that was lost and restored', () => {
     expect(best?.commitIndex).toBeLessThan(best?.index ?? 0);
   });
 
-  test('takes back in a live view what was lost, and tells a saved position why', async () => {
+  test('reverts lost writes in a live view, and gives a saved position the reason', async () => {
     await using c = await testCluster({ seed: 1 });
     const kv = c.client();
     await kv.batch([
@@ -247,7 +247,7 @@ describe('a cluster that was lost and restored', () => {
     expect(reasons).toEqual(['restored', 'compacted', 'current']);
   });
 
-  test('gets no write in a session of the lost one', async () => {
+  test('accepts no write in a session of the lost cluster', async () => {
     await using c = await testCluster({ nodes: 1, seed: 1 });
     const kv = c.client();
     await kv.put('a', '1');
@@ -257,11 +257,11 @@ describe('a cluster that was lost and restored', () => {
     const applied = (): number => c.machines[0]?.node?.stateMachine?.appliedIndex ?? NaN;
     const before = applied();
     await kv.put('a', '2');
-    // One in the old session would be an entry too, and refused.
+    // A write in the old session would also add an entry, and then be rejected.
     expect(applied() - before).toBe(1);
   });
 
-  test('is followed to another one when it was of the wrong backup', async () => {
+  test('can be replaced by another restore, which clients follow', async () => {
     await using c = await testCluster({ nodes: 1, seed: 1 });
     const kv = c.client();
     await kv.put('a', 'right');
@@ -281,7 +281,7 @@ describe('a cluster that was lost and restored', () => {
     c.check();
   });
 
-  test('may be lost again and again, and needs a whole backup', async () => {
+  test('can be restored repeatedly, and needs a complete backup', async () => {
     await using c = await testCluster({ nodes: 2, seed: 1 });
     const kv = c.client();
     await kv.put('a', '1');

@@ -1,6 +1,5 @@
-// A slow judge that cannot be wrong: whether some order of a few operations, and some revisions for those of
-// unknown outcome, let a store that counts revisions and versions give all these answers. It tries them all.
-// Revisions that nobody names may be of keys that the history does not have.
+// A brute-force model of a store with revisions and versions. It tries every order of a few operations, and
+// every revision for unknown writes. Unreported revisions may belong to keys outside the history.
 
 import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/file.js';
 import type { Version } from './faulty-store.js';

@@ -23,7 +23,7 @@ describe('scheduler', () => {
     );
   });
 
-  it('does not run what was cancelled, nor what belongs to the dead', () => {
+  it('skips cancelled events and those of dead processes', () => {
     const scheduler = new Scheduler();
     const process = processOn(scheduler);
     const seen: string[] = [];
@@ -68,7 +68,7 @@ describe('pauses', () => {
     runFor(scheduler, 3_000);
     expect(seen).toEqual([]);
     scheduler.schedule(100, 'fault', undefined, () => process.resume(order));
-    // Due at the very moment of waking: it may not overtake what waited on the same link.
+    // Due exactly at the resume, so it must not overtake messages held on the same link.
     scheduler.schedule(100, 'message', process, () => seen.push('message 3'));
     runFor(scheduler, 200);
     return seen;
@@ -89,8 +89,8 @@ describe('pauses', () => {
   });
 });
 
-describe('a monotonic clock that stands still', () => {
-  it('takes its timers with it, and goes on from where it stood', () => {
+describe('a frozen monotonic clock', () => {
+  it('delays its timers, and continues from the same value', () => {
     const scheduler = new Scheduler();
     const process = processOn(scheduler);
     const seen: string[] = [];
@@ -112,7 +112,7 @@ describe('a monotonic clock that stands still', () => {
   });
 });
 
-describe('processor time', () => {
+describe('CPU time', () => {
   it('delays the events of a busy process, in their order, and no other process', () => {
     const scheduler = new Scheduler();
     const options = { name: 'slow', ordinal: 1, seed: 1, clockRate: 1, clockStartMs: 0, wallOffsetMs: 0 };
@@ -128,8 +128,8 @@ describe('processor time', () => {
   });
 });
 
-describe('dice', () => {
-  it('give the same lot for the same three numbers, and spread evenly over each of them', () => {
+describe('hash-based random numbers', () => {
+  it('are equal for equal inputs, and uniform over each input', () => {
     expect(roll32(1, 2, 3)).toBe(roll32(1, 2, 3));
     const samples = 20_000;
     for (const lot of [

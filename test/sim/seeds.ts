@@ -1,4 +1,4 @@
-// Runs many seeds and says, for those that break something, all that is needed to look into them.
+// Runs many seeds, and reports what is needed to debug each failure.
 
 import { planOf } from '../../src/sim/plan/draw.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
@@ -8,9 +8,9 @@ export interface SeedsResult {
   readonly virtualSeconds: number;
   /** Sums over all seeds. */
   readonly coverage: Readonly<Record<string, number>>;
-  /** In how many seeds each mark was met. */
+  /** The number of seeds that reached each coverage point. */
   readonly seedsWith: Readonly<Record<string, number>>;
-  /** One text per seed that broke something: seed, invariant, the end of the trace. */
+  /** One report per failed seed: the seed, the invariant and the end of the trace. */
   readonly failures: readonly string[];
 }
 
@@ -18,7 +18,7 @@ const traceLinesShown = 40;
 const failuresMax = 3;
 const seedsPerTest = 5;
 
-/** The seeds `first` .. `last` in portions that a test takes on, each as its first and its last. */
+/** Splits the seeds `first` .. `last` into one inclusive range per test. */
 export function rangesOf(first: number, last: number): [number, number][] {
   const ranges: [number, number][] = [];
   for (let from = first; from <= last; from += seedsPerTest) {

@@ -1,4 +1,5 @@
-// Shrinking: what is not needed goes, what remains is a sound plan that breaks the same promise.
+// Tests the shrinker: it removes what is not needed, and leaves a valid plan that violates the same
+// invariant.
 
 import { describe, expect, it } from 'vitest';
 import type { InvariantId, Violation } from '../../src/sim/checkers/violations.js';
@@ -35,7 +36,7 @@ describe('shrinking', () => {
     expect(readPlan(writePlan(small))).toEqual(small);
   });
 
-  it('runs sound plans only', () => {
+  it('runs only valid plans', () => {
     shrinkPlan(plan, {
       check: (candidate) => {
         checkReferences(candidate);
@@ -44,7 +45,7 @@ describe('shrinking', () => {
     });
   });
 
-  it('leaves of a transaction the step that matters', () => {
+  it('keeps only the relevant step of a transaction', () => {
     const steps = ['a', 'b', 'c'].map((key) => ({ op: 'append', key }) as const);
     const transaction = { atMs: 1, client: 0, kind: 'transaction', key: 'a', condition: 'any' } as const;
     const operations = [{ ...transaction, valueBytes: 16, steps, readsFirst: true }];
@@ -57,7 +58,7 @@ describe('shrinking', () => {
     expect(small.operations).toMatchObject([{ key: 'b', steps: [{ key: 'b' }], readsFirst: false }]);
   });
 
-  it('does not take another promise for the same one', () => {
+  it('does not accept a violation of a different invariant', () => {
     const check = (candidate: Plan): Violation | undefined => {
       if (needy(candidate) !== undefined) return violation('logMatching');
       return candidate.faults.length > 0 ? violation('electionSafety') : undefined;
@@ -76,14 +77,14 @@ describe('shrinking', () => {
     expect(runs).toBeLessThan(200);
   });
 
-  it('tries other dice where leaving something out shifts the moment', () => {
-    // Fails with two of three dice, whatever is in the plan.
+  it('tries other seeds when a removal shifts the timing', () => {
+    // Fails for two seeds in three, whatever the plan contains.
     const check = ({ seed }: Plan): Violation | undefined =>
       seed === plan.seed || seed % 3 !== 0 ? violation('logMatching') : undefined;
     expect(sizeOf(shrinkPlan(plan, { check }).plan)).toBe(0);
   });
 
-  it('ends when it is told to, with the best plan so far', () => {
+  it('stops on request, with the best plan so far', () => {
     let runs = 0;
     const seen: ShrinkProgress[] = [];
     const result = shrinkPlan(plan, {
@@ -101,13 +102,13 @@ describe('shrinking', () => {
     expect(shrinkPlan(plan, { check: needy, isOver: () => true }).plan).toEqual(plan);
   });
 
-  it('refuses a plan that breaks nothing', () => {
+  it('rejects a plan that passes', () => {
     expect(() => shrinkPlan(plan, { check: () => undefined })).toThrow(/violates no invariant/);
   });
 });
 
 describe('the steps', () => {
-  it('keep positions and names right', () => {
+  it('keep indexes and names consistent', () => {
     for (let seed = 1; seed <= 60; seed++) {
       const drawn = planOf(seed);
       for (const client of drawn.clients.keys()) checkReferences(withoutClient(drawn, client));

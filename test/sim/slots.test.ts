@@ -1,4 +1,4 @@
-// Sessions by slot in a whole cluster: clients learn their slots and use them, whoever leads.
+// Tests session slots in a whole cluster: clients learn and use them across leader changes.
 
 import { afterEach, expect, test, vi } from 'vitest';
 import { isBySlot } from '../../src/kv/commands.js';
@@ -13,7 +13,7 @@ test('clients write by slot, once each, while leaders crash and all nodes start 
   const applied = vi.spyOn(StateMachine.prototype, 'applyEntry');
   await using c = await testCluster({ seed: 3 });
   const [ada, bob] = [c.client(), c.client()];
-  // Each kind of answer tells the slot.
+  // Every kind of response carries the slot.
   await ada.put('ada', 'first');
   await bob.txn({ success: [{ put: 'bob', value: 'first' }] });
   for (let round = 0; round < 3; round++) {

@@ -1,6 +1,5 @@
-// The first seeds of every test run: the production node under everything that may go wrong. `.ci/run` goes
-// on from here for as long as it has time; many more are run with `kvorum sim`. A few seeds per test: on a
-// busy machine each takes long.
+// Runs the first simulator seeds. `.ci/run` continues from here as time allows, and `kvorum sim` runs many
+// more. Each test has few seeds, because they are slow on a busy machine.
 
 import { describe, expect, it } from 'vitest';
 import { frequent, missedMarks } from '../../src/sim/run/marks.js';
@@ -14,18 +13,17 @@ const seeds = iterations(60, 4);
 describe('simulated clusters', () => {
   const results: SeedsResult[] = [];
 
-  it.each(rangesOf(1, seeds))('keep every promise in seeds %i to %i', (first, last) => {
+  it.each(rangesOf(1, seeds))('keep every invariant in seeds %i to %i', (first, last) => {
     const result = runSeeds(first, last);
     results.push(result);
     expect(result.failures).toEqual([]);
   });
 
-  it.skipIf(isQuickTier)('meet what is rare in all of them', () => {
+  it.skipIf(isQuickTier)('reach the frequent coverage points', () => {
     expect(results).toHaveLength(rangesOf(1, seeds).length);
     const sum = (field: 'coverage' | 'seedsWith', mark: string): number =>
       results.reduce((total, result) => total + (result[field][mark] ?? 0), 0);
-    // A simulator that no longer reaches the rare situations proves nothing. What is rarer than this is
-    // looked for in the seeds of `.ci/run`.
+    // A simulator that stops reaching rare situations proves nothing. `.ci/run` checks the rarer points.
     expect(missedMarks(seeds, (mark) => sum('seedsWith', mark), frequent)).toEqual([]);
     expect(sum('coverage', 'elections')).toBeGreaterThan(3 * seeds);
     expect(sum('coverage', 'operations')).toBeGreaterThan(200 * seeds);

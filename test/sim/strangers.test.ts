@@ -1,4 +1,4 @@
-// The checker of strangers is shown nodes that listen to one, and a stranger is shown to a cluster.
+// Tests the attacker checker with misbehaving nodes, and a real cluster with an attacker.
 
 import { describe, expect, it } from 'vitest';
 import type { Input } from '../../src/raft/io.js';
@@ -33,10 +33,10 @@ function checkerAfter(talk: (checker: StrangerChecker) => void): string[] {
   return violations.list.map(({ id, message }) => `${id}: ${message}`);
 }
 
-describe('a node that hears from a stranger', () => {
+describe('a node contacted by an attacker', () => {
   const down: Input = { kind: 'peerDown', now: 0, peer: 'n2' };
 
-  it('may refuse him, and go on with its own', () => {
+  it('may reject it, and handle its own links normally', () => {
     const found = checkerAfter((checker) => {
       checker.heard('stranger', 'n1');
       checker.told('n1', { kind: 'refusal', code: 'noMember', message: 'n9 is not a member' });
@@ -50,7 +50,7 @@ describe('a node that hears from a stranger', () => {
     expect(found).toEqual([]);
   });
 
-  it('may believe him that nobody wants it while it has no data', () => {
+  it('may accept its rejection while it has no data', () => {
     const found = checkerAfter((checker) => {
       checker.heard('stranger', 'empty');
       checker.closed('empty', 'n2', 'the node has stopped');
@@ -58,7 +58,7 @@ describe('a node that hears from a stranger', () => {
     expect(found).toEqual([]);
   });
 
-  it('may not change a link or its core by what he says', () => {
+  it('must not let it affect another link or Raft', () => {
     const found = checkerAfter((checker) => {
       checker.heard('stranger', 'n1');
       checker.closed('n1', 'n2', 'replaced');
@@ -70,7 +70,7 @@ describe('a node that hears from a stranger', () => {
     ]);
   });
 
-  it('may not tell him what only members know', () => {
+  it('must not reveal what only members know', () => {
     const proof = { incarnation: 'a'.repeat(32), formatLevel: 1, currentTerm: 3, catchingUp: false };
     const found = checkerAfter((checker) => {
       checker.told('n1', { kind: 'refusal', code: 'IDENTITY', message: `this is ${clusterId}` });
@@ -86,7 +86,7 @@ describe('a node that hears from a stranger', () => {
   });
 });
 
-it('everything that he says is a frame that members know', () => {
+it('every forged frame is a valid peer frame', () => {
   for (const forgery of forgeries) {
     for (let turn = 0; turn < 25; turn++) {
       for (const frames of forge(forgery, { from: 'n1', to: 'n2', term: 9, turn })) {
@@ -97,7 +97,7 @@ it('everything that he says is a frame that members know', () => {
   }
 });
 
-it('a cluster that he calls at all the time, and whose members he answers for, does not mind', () => {
+it('a cluster is unaffected by an attacker that constantly dials and impersonates its members', () => {
   const visits = Array.from({ length: 400 }, (_, i): Fault => {
     const says = forgeries[i % forgeries.length] ?? 'refusal';
     return { kind: 'visit', atMs: 20 * i, node: i % 3, name: `n${(i % 4) + 1}`, says };

@@ -1,5 +1,5 @@
-// The backup of a node in a test cluster that will never start again: its virtual disk is laid out as a
-// folder, and saved as `kvorum backup save --data-dir` does it.
+// Backs up a dead test cluster node: its virtual disk is copied to a real directory, and saved like `kvorum
+// backup save --data-dir`.
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -20,7 +20,7 @@ export interface SavedFolder {
   readonly pieces: readonly Uint8Array[];
 }
 
-/** `node`: one that is down, and was a member. */
+/** `node` must be a former member that is down. */
 export function saveFolderOf(c: TestCluster, node: string): Promise<SavedFolder> {
   return c.standStill(
     save(

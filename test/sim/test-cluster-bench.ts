@@ -1,14 +1,14 @@
-// What the tests of the test cluster share: rejections that nobody handles fail the test, and what a promise
-// fails with.
+// Shared helpers for the test cluster's tests: setup, detection of unhandled rejections, and capturing
+// errors.
 
 import { afterEach, beforeEach, expect } from 'vitest';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 
-/** The nodes of a test cluster that nobody has asked for others. */
+/** The default nodes of a test cluster. */
 export const nodes = ['n1', 'n2', 'n3'];
 
-/** A cluster of its own for a test, and a client; in the end the checkers must have nothing to say. */
+/** Runs a test with its own cluster and client, and requires that no invariant was violated. */
 export async function withCluster(
   run: (kv: Kvorum, cluster: TestCluster) => Promise<void>,
   seed = 1,
@@ -18,7 +18,7 @@ export async function withCluster(
   cluster.check();
 }
 
-/** Collects, from now on, what nobody handles in each test of the file, which must be nothing in the end. */
+/** Collects unhandled rejections in each test of the file, and requires that there are none. */
 export function watchUnhandled(): unknown[] {
   const unhandled: unknown[] = [];
   const onUnhandled = (reason: unknown): void => void unhandled.push(reason);
@@ -34,7 +34,7 @@ export function watchUnhandled(): unknown[] {
   return unhandled;
 }
 
-/** Some turns of the real loop. */
+/** Waits for a few ticks of the real event loop. */
 export async function realTime(): Promise<void> {
   for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve));
 }

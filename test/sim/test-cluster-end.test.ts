@@ -1,5 +1,5 @@
-// How a test cluster ends: what waits fails with CLOSED, nothing moves any more, nobody is told of what he no
-// longer listens to, and what a test should have handled before is still reported.
+// Tests closing a test cluster: pending calls fail with CLOSED without unhandled rejections, time stops, and
+// earlier unhandled errors are still reported.
 
 import { describe, expect, test } from 'vitest';
 import { PagedRange } from '../../src/client/range.js';
@@ -8,8 +8,8 @@ import { errorOf, realTime, watchUnhandled } from './test-cluster-bench.js';
 
 const unhandled = watchUnhandled();
 
-describe('the end', () => {
-  test('everything that waits fails with CLOSED, whether somebody listens or not', async () => {
+describe('closing the cluster', () => {
+  test('pending calls fail with CLOSED, whether or not they are awaited', async () => {
     const c = await testCluster();
     const kv = c.client();
     await kv.put('a', '1');
@@ -37,11 +37,11 @@ describe('the end', () => {
   test.each<[string, () => unknown]>([
     ['a promise that never settles', () => new Promise(() => undefined)],
     ['what only looks like a promise and never settles', () => ({ then: () => undefined })],
-  ])('a condition that returned %s does not keep waitFor', async (_, condition) => {
+  ])('a condition that returned %s does not block waitFor', async (_, condition) => {
     const c = await testCluster();
     let isSettled = false;
     const waiting = errorOf(c.waitFor(condition)).finally(() => (isSettled = true));
-    // Nobody listens to this one.
+    // This promise is never awaited.
     void c.waitFor(condition);
     await c.advance(20_000);
     await c.client().put('a', '1');
@@ -52,7 +52,7 @@ describe('the end', () => {
     expect(await waiting).toMatchObject({ code: 'CLOSED', message: expect.stringMatching(/disposed/) });
   });
 
-  test('a condition that ends the cluster ends its own waitFor, in no time', async () => {
+  test('a condition that closes the cluster ends its own waitFor immediately', async () => {
     for (const answer of [false, Promise.resolve(false), new Promise<never>(() => undefined)]) {
       const c = await testCluster();
       const { now } = c;
@@ -64,7 +64,7 @@ describe('the end', () => {
     expect(await c.waitFor(() => (void c.close(), 'it held'))).toBe('it held');
   });
 
-  test('what is read of ranges fails with CLOSED, whether somebody listens or not', async () => {
+  test('range reads fail with CLOSED, whether or not they are awaited', async () => {
     const c = await testCluster();
     const kv = c.client();
     await Promise.all(Array.from({ length: 1_100 }, (_, i) => kv.put(`k${i}`, '')));
@@ -83,7 +83,7 @@ describe('the end', () => {
     for (const error of heard) expect(await error).toMatchObject({ code: 'CLOSED' });
   });
 
-  test('a range is what the production client gives, but for that', async () => {
+  test("a range otherwise behaves like the production client's", async () => {
     await using c = await testCluster();
     const kv = c.client({ timeoutMs: 1_000 });
     for (const key of ['a', 'b', 'c']) await kv.put(key, '');
@@ -103,7 +103,7 @@ describe('the end', () => {
     expect(await iterator.return?.()).toEqual({ done: true, value: undefined });
     expect(await iterator.next()).toEqual({ done: true, value: undefined });
     expect(() => kv.range({ limit: -1 })).toThrow(/limit/);
-    // What fails before the end is still the test's to handle.
+    // The test must still handle failures that happen before the close.
     c.partition(['c1'], [...c.nodes]);
     void range.all();
     await c.advance(2_000);
@@ -111,7 +111,7 @@ describe('the end', () => {
     expect(unhandled.splice(0)).toMatchObject([{ code: 'TIMEOUT' }]);
   });
 
-  test('a client that stands still does not keep the cluster from ending', async () => {
+  test('a paused client does not block it', async () => {
     const c = await testCluster();
     const lease = await c.client({ name: 'slow' }).lease({ ttlMs: 5_000 });
     c.pause('slow');
@@ -119,7 +119,7 @@ describe('the end', () => {
     expect(lease.isAlive).toBe(false);
   });
 
-  test('however many calls nobody listens to, none is reported', async () => {
+  test('no unawaited call is reported as an unhandled rejection', async () => {
     const c = await testCluster();
     for (let i = 0; i < 5_000; i++) void c.advance(1_000);
     await c.close();
@@ -138,7 +138,7 @@ describe('the end', () => {
     expect(c.trace().filter((line) => line.endsWith('dispose'))).toHaveLength(1);
   });
 
-  test('nothing moves after it, and every use says what happened', async () => {
+  test('time stops afterwards, and every use reports the close', async () => {
     const c = await testCluster();
     const kv = c.client();
     await kv.put('a', '1');
@@ -175,7 +175,7 @@ describe('the end', () => {
     expect(c.events - events).toBeLessThan(10);
   });
 
-  test('a client that was closed says so itself', async () => {
+  test('a client that was closed earlier reports its own close', async () => {
     await using c = await testCluster();
     const kv = c.client();
     await kv.put('a', '1');

@@ -1,6 +1,6 @@
-// How to test a service with `kvorum/testing`, by example. Each test is a story: a cluster, one or two
-// services that use it, something that goes wrong at the worst moment, and what must hold all the same.
-// Everything happens in virtual time, so that ten seconds of waiting take some milliseconds.
+// Examples of testing a service with `kvorum/testing`. Each test starts a cluster and one or two services,
+// injects a fault at the worst moment, and checks what must still hold. Time is virtual, so ten seconds of
+// waiting take milliseconds.
 
 import { describe, expect, test } from 'vitest';
 import { ConflictError, type KvorumClient, KvorumError } from '../../src/client/index.js';
@@ -33,10 +33,7 @@ async function increment(kv: KvorumClient, key: string): Promise<void> {
   }
 }
 
-/**
- * A heartbeat that a service writes until it is told to stop. `sleep` is given, so that a test can give its
- * own.
- */
+/** Writes a heartbeat until it is stopped. `sleep` is a parameter so that a test can use virtual time. */
 async function beat(
   kv: KvorumClient,
   sleep: (ms: number) => Promise<void>,
@@ -53,7 +50,7 @@ async function beat(
 // ---- the tests
 
 describe('a lock by compare-and-set', () => {
-  test('is taken on the side with the majority only, and by one', async () => {
+  test('is acquired by only one client, on the majority side', async () => {
     await using c = await testCluster({ nodes: 3, seed: 7 });
     const inside = c.client({ name: 'inside' });
     const outside = c.client({ name: 'outside' });
@@ -71,7 +68,7 @@ describe('a lock by compare-and-set', () => {
     expect(second).toEqual({ status: 'fulfilled', value: true });
     expect(first).toMatchObject({ status: 'rejected', reason: { code: 'UNAVAILABLE' } });
 
-    // A try that ended in doubt is settled by looking, not by guessing.
+    // After an unknown outcome, read the lock to find out what happened.
     c.heal();
     expect((await inside.get('lock'))?.text()).toBe('outside');
     expect(await tryLock(inside, 'lock', 'inside')).toBe(false);
@@ -80,14 +77,14 @@ describe('a lock by compare-and-set', () => {
 });
 
 describe('a queue of writes', () => {
-  test('goes on by itself when the leader fails in the middle', async () => {
+  test('continues when the leader fails midway', async () => {
     await using c = await testCluster({ nodes: 5, seed: 11 });
     const kv = c.client();
     const writes = Array.from({ length: 200 }, (_, i) =>
       kv.put(`orders/${String(i).padStart(3, '0')}`, `${i}`),
     );
 
-    // Some are answered, some are under way, some have not even been sent.
+    // Some writes are complete, some are in flight, and some have not been sent.
     await Promise.race(writes);
     const failed = c.leader ?? '';
     c.crash(failed);
@@ -117,7 +114,7 @@ describe('a counter', () => {
     const working = Promise.all(workers.map(work));
 
     for (let crashes = 0; crashes < 3; crashes++) {
-      // A request of each worker is on its way now, or its answer: the worker cannot tell which was lost.
+      // Each worker now has a request or response in flight, and cannot tell which was lost.
       await c.advance(10);
       expect(begun).toBeLessThan(total);
       const leader = await c.waitFor(() => c.leader);
@@ -134,7 +131,7 @@ describe('a counter', () => {
 });
 
 describe('a service with a loop of its own', () => {
-  test('sleeps in virtual time when it is given the cluster for that', async () => {
+  test('sleeps in virtual time through the cluster', async () => {
     await using c = await testCluster();
     const stop = new AbortController();
     const running = beat(c.client(), (ms) => c.advance(ms), stop.signal);
@@ -143,12 +140,11 @@ describe('a service with a loop of its own', () => {
     expect(await running).toBe(60);
   });
 
-  test('waits for the majority no longer than its own timeout, and is told what is known', async () => {
+  test('waits for a majority only until its timeout, and gets the outcome', async () => {
     await using c = await testCluster();
     const kv = c.client({ timeoutMs: 2_000 });
     await kv.put('a', '1');
-    // A follower hears with the next heartbeat what is committed; a read that may be old may miss it till
-    // then.
+    // A follower learns the commit index with the next heartbeat. Until then a stale read may miss the write.
     await c.advance(100);
     c.kill('n1');
     c.kill('n2');
@@ -156,7 +152,7 @@ describe('a service with a loop of its own', () => {
     const error: unknown = await kv.put('a', '2').catch((reason: unknown) => reason);
     expect(c.now - before).toBeCloseTo(2_000, -2);
     expect(KvorumError.is(error, 'UNAVAILABLE')).toBe(true);
-    // What is left answers what it has, to those who accept that it may be old.
+    // The remaining node still serves reads that accept stale data.
     expect((await kv.get('a', { consistency: 'serializable' }))?.text()).toBe('1');
   });
 });

@@ -1,4 +1,4 @@
-// Nodes of a test cluster come, go and are replaced, while a client goes on that knew the first ones only.
+// Adds, removes and replaces test cluster nodes, under a client that knows only the original ones.
 
 import { expect, test } from 'vitest';
 import { testCluster } from '../../src/sim/index.js';
@@ -22,7 +22,7 @@ test('every node is replaced, the leader as well, and a client notices nothing',
   c.check();
 });
 
-test('one that is lost is replaced', async () => {
+test('a lost node is replaced', async () => {
   await using c = await testCluster();
   const lost = c.leader;
   c.crash(lost);
@@ -52,7 +52,7 @@ test('a cluster grows from one node and shrinks again', async () => {
   });
 });
 
-test('a new leader counts on nobody that it has not heard from', async () => {
+test('a new leader does not count on a member that it has not heard from', async () => {
   await using c = await testCluster();
   const kv = c.client();
   const [old] = [c.leader ?? expect.fail('there is a leader')];
@@ -60,7 +60,7 @@ test('a new leader counts on nobody that it has not heard from', async () => {
   c.kill(dead);
   await c.advance(10_000);
   await kv.members.transfer(next);
-  // Without it the one that is dead would be needed for everything from now on.
+  // After this removal, every quorum would need the dead node.
   expect(await errorOf(kv.members.remove(old))).toMatchObject({ code: 'CONFLICT' });
   await kv.put('a', '1');
 });

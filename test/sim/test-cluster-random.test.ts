@@ -1,6 +1,6 @@
-// Random stories in test clusters: several services count by compare-and-set and by keys of their own while
-// nodes fail, come back and are cut off. Whatever happens, every acknowledged count is there, none twice, all
-// replicas agree, and the same story told again is the same down to its last event.
+// Random scenarios in test clusters: services increment counters while nodes fail, restart and are
+// partitioned. Every acknowledged increment must count once, replicas must agree, and a replay must be
+// identical.
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -16,7 +16,7 @@ interface Outcome {
   readonly counted: number;
 }
 
-/** Adds one to the counter again and again until it is told to stop. */
+/** Increments the counter repeatedly until it is stopped. */
 async function count(
   kv: KvorumClient,
   tally: { acknowledged: number; unknown: number },
@@ -52,12 +52,12 @@ async function story(seed: number): Promise<Outcome> {
   return { hash: c.hash(), counted, ...tally };
 }
 
-describe('random stories', () => {
+describe('random scenarios', () => {
   const seeds = Array.from({ length: 10 }, (_, index) => index + 1);
   const outcomes: Outcome[] = [];
 
   test.each(seeds)(
-    'count what was acknowledged, exactly once, and can be told again: seed %i',
+    'count each acknowledged increment once, and replay identically: seed %i',
     async (seed) => {
       const outcome = await story(seed);
       outcomes.push(outcome);
@@ -67,7 +67,7 @@ describe('random stories', () => {
     },
   );
 
-  test('are such that things are counted, and go wrong', () => {
+  test('include both successful increments and failures', () => {
     expect(outcomes).toHaveLength(seeds.length);
     expect(outcomes.reduce((sum, { acknowledged }) => sum + acknowledged, 0)).toBeGreaterThan(1_500);
     expect(outcomes.reduce((sum, { unknown }) => sum + unknown, 0)).toBeGreaterThan(0);

@@ -1,5 +1,5 @@
-// The test cluster: how time moves, what each of its methods does, and what it says to wrong use. How it
-// ends: test-cluster-end.test.ts.
+// Tests the test cluster's virtual time, methods and argument checks. test-cluster-end.test.ts covers closing
+// it.
 
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { KvorumClient } from '../../src/client/index.js';
@@ -84,7 +84,7 @@ describe('virtual time', () => {
     expect(woken.map(([, ms]) => ms)).toEqual([100, 200, 300, 400]);
   });
 
-  test('whoever waited goes on at the moment of the answer, not at the end of a slice', async () => {
+  test('a caller resumes at the time of the response, not at the end of a slice', async () => {
     await using c = await testCluster();
     const kv = c.client();
     await kv.put('a', '0');
@@ -94,13 +94,13 @@ describe('virtual time', () => {
       await kv.put('a', `${i}`);
       moments.push(c.now);
     }
-    // One after the other, each a round trip or two after the one before; nothing else waited for anything.
+    // Each call takes one or two round trips, with no extra delay.
     const gaps = moments.slice(1).map((moment, i) => moment - (moments[i] ?? 0));
     expect(Math.max(...gaps)).toBeLessThan(10);
     await background;
   });
 
-  test('without a majority a call ends by its own timeout, in no time', async () => {
+  test('without a majority a call times out without real waiting', async () => {
     await using c = await testCluster();
     const kv = c.client({ timeoutMs: 600_000 });
     await kv.get('a');
@@ -151,7 +151,7 @@ describe('waitFor', () => {
     expect(await c.waitFor(() => 'at once')).toBe('at once');
   });
 
-  test('asks a condition that takes time again and again', async () => {
+  test('polls an asynchronous condition', async () => {
     await using c = await testCluster();
     const kv = c.client();
     const other = c.client();
@@ -198,8 +198,8 @@ describe('waitFor', () => {
   });
 });
 
-describe('what goes wrong', () => {
-  test('a partition cuts its groups from each other, and heal mends it', async () => {
+describe('faults', () => {
+  test('a partition separates its groups, and heal reconnects them', async () => {
     await using c = await testCluster({ seed: 5 });
     const near = c.client({ name: 'near' });
     const far = c.client({ name: 'far' });
@@ -236,7 +236,7 @@ describe('what goes wrong', () => {
   });
 
   test.each(['to', 'from'] as const)(
-    'a cut of the way %s a follower leaves the other way open',
+    'a cut of the route %s a follower leaves the other direction open',
     async (way) => {
       await using c = await testCluster({ seed: 5 });
       const kv = c.client();
@@ -245,13 +245,13 @@ describe('what goes wrong', () => {
       const follower = followerOf(c);
       const [from, to] = way === 'to' ? [leader, follower] : [follower, leader];
       c.cut(from, to);
-      // A second cut of the same way changes nothing: one heal mends both.
+      // Cutting the same route twice changes nothing, so one heal restores it.
       c.cut(from, to);
       await kv.put('a', '2');
       await c.advance(3);
       const lastIndex = c.status(leader).lastIndex ?? 0;
       expect(c.status(follower).lastIndex).toBe(way === 'to' ? lastIndex - 1 : lastIndex);
-      // Without answers, or without what would be answered, it gets no further.
+      // Without either requests or responses, it makes no progress.
       await c.advance(200);
       await kv.put('a', '3');
       c.heal();
@@ -260,7 +260,7 @@ describe('what goes wrong', () => {
     },
   );
 
-  test('a partition in the middle of a call decides only about what comes after', async () => {
+  test('a partition during a call affects only later messages', async () => {
     await using c = await testCluster({ seed: 5 });
     const kv = c.client();
     await kv.put('a', '1');
@@ -268,7 +268,7 @@ describe('what goes wrong', () => {
     c.partition(['n1'], ['n2'], ['n3']);
     await c.advance(5_000);
     c.heal();
-    // It was sent again to whoever leads now, and has taken effect once.
+    // The write was retried on the new leader, and took effect once.
     await call;
     expect((await kv.get('a'))?.version).toBe(2);
   });
@@ -294,7 +294,7 @@ describe('what goes wrong', () => {
     },
   );
 
-  test('a paused leader is replaced, and follows when it goes on', async () => {
+  test('a paused leader is replaced, and follows after it resumes', async () => {
     await using c = await testCluster({ seed: 2 });
     const kv = c.client();
     await kv.put('a', '1');
@@ -328,7 +328,7 @@ describe('the same seed and the same calls', () => {
     return { hash: c.hash(), trace: c.trace() };
   }
 
-  test('give the same run, others another one', async () => {
+  test('give the same run, and different ones a different run', async () => {
     const first = await story(4);
     // What else the process does between two calls is not part of the run.
     const [second, beside] = await Promise.all([story(4), story(4)]);
@@ -343,7 +343,7 @@ describe('the same seed and the same calls', () => {
 describe('check', () => {
   const broken = { code: 'INTERNAL', message: expect.stringMatching(/seed 6.*bug.*trace/s) as string };
 
-  test('says that replicas differ', async () => {
+  test('reports replicas that differ', async () => {
     await using c = await testCluster({ seed: 6 });
     await c.client().put('a', '1');
     await c.advance(1_000);
@@ -354,7 +354,7 @@ describe('check', () => {
     expect(() => c.check()).toThrow(/n1 and n2 have different states at index/);
   });
 
-  test('what is broken ends every wait for time, and is told once', async () => {
+  test('a violation ends every wait, and is reported once', async () => {
     const c = await testCluster({ seed: 6 });
     const step = vi.spyOn(Raft.prototype, 'step').mockImplementation(() => {
       throw new Error('a bug of the core');
@@ -367,7 +367,7 @@ describe('check', () => {
     await c.close();
   });
 
-  test('what nobody was told of is told at the end', async () => {
+  test('an unreported violation is reported on close', async () => {
     const c = await testCluster({ seed: 6 });
     let hashes = 0;
     vi.spyOn(StateMachine.prototype, 'stateHashAt').mockImplementation(() => `${hashes++}`);
@@ -375,7 +375,7 @@ describe('check', () => {
   });
 });
 
-describe('wrong use', () => {
+describe('invalid use', () => {
   const wrong: [string, (c: TestCluster) => unknown, RegExp][] = [
     ['an unknown node', (c) => c.crash('n9'), /no node "n9"; the nodes are n1, n2, n3/],
     ['no node', (c) => c.status(undefined as never), /undefined is not a node.*await c.waitFor/],
@@ -429,7 +429,7 @@ describe('wrong use', () => {
     );
   });
 
-  test('of what takes time is an error of the promise', async () => {
+  test('of an asynchronous method rejects its promise', async () => {
     await using c = await testCluster();
     const errors: [Promise<unknown>, RegExp][] = [
       [c.advance(-1), /advance takes 0 .. 2147483647 ms, not -1/],

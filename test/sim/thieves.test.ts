@@ -1,5 +1,5 @@
-// Clients with names: a thief of their sessions is shown to a cluster, and his checker is shown nodes that
-// listen to him.
+// Tests authenticated sessions: a real cluster with a session hijacker, and the checker with nodes that obey
+// it.
 
 import { describe, expect, it } from 'vitest';
 import { anonymous } from '../../src/server/front/caller.js';
@@ -13,7 +13,7 @@ import { newerLevel } from '../../src/sim/world/machine/software.js';
 import type { ServerFrame } from '../../src/wire/clients/answers.js';
 import { planWith } from './regressions.js';
 
-describe('whoever uses the session of another one', () => {
+describe("a user of another user's session", () => {
   const error = (code: string): ServerFrame => {
     return { kind: 'error', requestId: 1, code, message: '', outcome: 'none' };
   };
@@ -23,18 +23,18 @@ describe('whoever uses the session of another one', () => {
     return violations.list.map(({ id, where, message }) => `${id} ${where}: ${message}`);
   };
 
-  it('may be refused', () => {
+  it('may be rejected', () => {
     expect(['DENIED', 'NOT_LEADER', 'SESSION_EXPIRED'].flatMap((code) => foundIn(error(code)))).toEqual([]);
   });
 
-  it('may neither get its outcomes nor hear how far it is', () => {
+  it('must not get its results or learn its progress', () => {
     const written = { kind: 'written', requestId: 1, revision: 1, count: 0, current: undefined } as const;
     expect(foundIn({ ...written, code: 'OK' })).toEqual([expect.stringMatching(/^stranger c1: .* written$/)]);
     expect(foundIn(error('STALE'))).toEqual([expect.stringMatching(/^stranger c1: .* STALE$/)]);
   });
 });
 
-describe('a cluster whose clients are robbed all the time', () => {
+describe('a cluster under constant session hijacking', () => {
   const operations = Array.from({ length: 100 }, (_, i): PlannedOperation => {
     const operation = { client: i % 2, kind: 'put', key: 'key', condition: 'any', valueBytes: 20 } as const;
     return { ...operation, atMs: 1_500 + 60 * i };
@@ -52,24 +52,24 @@ describe('a cluster whose clients are robbed all the time', () => {
     return { ...planWith(1, thefts), clients, operations };
   };
 
-  it('does not mind, and denies the thief what is not his', () => {
+  it('is unaffected, and denies the hijacker', () => {
     const { violations, coverage } = runSimulation(robbed([{ user: 'ada' }, { user: 'bob' }]));
     expect(violations).toEqual([]);
     expect(coverage['session denied to another']).toBeGreaterThan(50);
   });
 
-  it('has nothing to deny where they have no names', () => {
+  it('has nothing to deny when clients are anonymous', () => {
     const { violations, coverage } = runSimulation(robbed([{}, {}]));
     expect(violations).toEqual([]);
     expect(coverage['session denied to another']).toBeUndefined();
   });
 });
 
-describe('a leader of a cluster that may know no names', () => {
+describe('a leader whose cluster may not support principals', () => {
   const operation = { kind: 'put', key: 'k', value: new Uint8Array() };
   const ada = { principal: { name: 'kvorum://sim/user/ada' } };
 
-  /** What a new leader says before and after it has applied all that was committed before it. */
+  /** A new leader's responses before and after it has applied all earlier commits. */
   const answersOf = (formatLevelMax: number, caller: object, session: object = {}): unknown[] => {
     const plan = planWith(5, []);
     const machines = plan.machines.map((machine) => ({ ...machine, formatLevelMax }));
@@ -91,14 +91,14 @@ describe('a leader of a cluster that may know no names', () => {
     return [before, ask()];
   };
 
-  it('takes writes in a name only once it knows that, and all others at once', () => {
-    // In a world where versions meet, the newer one brings the names.
+  it('accepts authenticated writes only once it knows the level, and others immediately', () => {
+    // In a mixed-version run, principals belong to the newer version.
     expect(answersOf(newerLevel - 1, ada)).toEqual(['UNAVAILABLE', undefined]);
     expect(answersOf(newerLevel - 1, { principal: anonymous })).toEqual([undefined, undefined]);
     expect(answersOf(newerLevel, ada)).toEqual([undefined, undefined]);
   });
 
-  it('has a write by slot sent again as long as it has not applied the raise', () => {
+  it('makes the client retry a write by slot until it has applied the upgrade', () => {
     const caller = { principal: anonymous };
     expect(answersOf(newerLevel - 1, caller, { slot: 0 })).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
     expect(answersOf(newerLevel, caller, { slot: 0 })).toEqual([undefined, undefined]);

@@ -1,9 +1,9 @@
-// Faults for stories in test clusters, drawn as they go.
+// Injects random faults into test clusters.
 
 import type { Prng } from '../../src/base/prng.js';
 import type { TestCluster } from '../../src/sim/index.js';
 
-/** Lets things go wrong up to a time, and then repairs everything. */
+/** Injects faults until `untilMs`, and then heals everything. */
 export async function torment(c: TestCluster, random: Prng, untilMs: number): Promise<void> {
   await trouble(c, random, untilMs);
   c.heal();
@@ -14,7 +14,7 @@ export async function torment(c: TestCluster, random: Prng, untilMs: number): Pr
   }
 }
 
-/** Lets things go wrong up to a time, and leaves them so. */
+/** Injects faults until `untilMs`, and leaves them in place. */
 export async function trouble(c: TestCluster, random: Prng, untilMs: number): Promise<void> {
   while (c.now < untilMs) {
     await c.advance(random.integer(0, 400));
@@ -22,7 +22,7 @@ export async function trouble(c: TestCluster, random: Prng, untilMs: number): Pr
   }
 }
 
-/** One thing that goes wrong, or right again; at most a minority is away at a time. */
+/** Injects or undoes one fault. At most a minority is unavailable at a time. */
 function disturb(c: TestCluster, random: Prng): void {
   const away = c.nodes.filter((node) => c.status(node).state !== 'running');
   const node = random.pick(c.nodes);

@@ -6,7 +6,7 @@ import type { Plan } from '../../src/sim/plan/plan.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import { TraceRecorder, type TraceEvent } from '../../src/sim/run/trace-recorder.js';
 
-/** What goes wrong is written down here: which families draw what must not matter. */
+/** The faults are listed explicitly, so that the test does not depend on the generator. */
 const plan: Plan = {
   ...planOf(5, { safetyMs: 6_000, healMs: 20_000, nodes: 3, families: [] }),
   faults: [
@@ -49,7 +49,7 @@ describe('the trace of a run', () => {
     }
   });
 
-  it('has every election, and every call with its one answer', () => {
+  it('has every election, and every call with one response', () => {
     const leaders = ofKind('role').filter(({ role }) => role === 'leader');
     expect(new Set(leaders.map(({ term }) => term)).size).toBe(coverage['elections']);
     const calls = ofKind('call').map(({ call }) => call);

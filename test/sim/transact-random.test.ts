@@ -1,5 +1,5 @@
-// Transactions of the real client in test clusters: `transact` and `txn` append to lists and read them while
-// nodes fail and are cut off. What they were told must fit into one order of all of them, in real time.
+// Runs the real client's `transact` and `txn` on lists while nodes fail and are partitioned. The results must
+// be strictly serializable.
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -24,7 +24,7 @@ interface Wanted {
   readonly written: readonly string[];
 }
 
-/** `steps`: what was done so far, told also when it fails. */
+/** `steps` records the steps so far, even if the transaction fails. */
 async function byFunction(
   kv: KvorumClient,
   wanted: Wanted,
@@ -106,7 +106,7 @@ describe('transactions while nodes fail', () => {
     );
   });
 
-  test('are many', () => {
+  test('complete in large numbers', () => {
     expect(appended).toHaveLength(6);
     expect(Math.min(...appended)).toBeGreaterThan(50);
   });

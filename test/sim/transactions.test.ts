@@ -1,5 +1,5 @@
-// Checkers of transactions, each shown what it must find: histories made by hand, with one thing wrong, and
-// the same without it. Cycles have the names of Adya.
+// Tests the transaction checkers on hand-built histories with one error each, and on their valid
+// counterparts. Cycles use Adya's names.
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -13,7 +13,7 @@ const set = (k: string, ...v: readonly string[]): HistoryStep => ({ op: 'set', k
 const increment: HistoryStep = { op: 'increment', k: 'n' };
 const number = (v: number): HistoryStep => ({ op: 'number', k: 'n', v });
 
-/** `name`: of the transaction, its client too; it lasts from `call` to `ret`, null: it never returned. */
+/** `name` names both the transaction and its client. `ret` is null if it never returned. */
 function txn(
   name: string,
   [call, ret]: readonly [number, number | null],
@@ -24,7 +24,7 @@ function txn(
   return { c: name, op: 'txn', k: keys.join(','), keys, steps, call, ret, out: { st } };
 }
 
-/** All at the same time, so that the clock says nothing. */
+/** All transactions overlap, so real time imposes no order. */
 const atOnce = [0, 100] as const;
 const found = (...operations: readonly HistoryOperation[]): string[] =>
   checkTransactions(operations).map(({ id }) => id);
@@ -82,20 +82,20 @@ describe('lists', () => {
     expect(finding?.operations.map(({ c }) => c).sort()).toEqual(names);
   });
 
-  it('an order that only the clock contradicts', () => {
+  it('reports an order that only real time contradicts', () => {
     const a = txn('a', [0, 10], [append('x', '1')]);
     const read = (call: number): string =>
       wordsOf(a, txn('r', [call, 30], [list('x')]), txn('s', [40, 50], [list('x', '1')]));
     expect(read(11)).toContain('G-single-realTime');
     expect(read(10)).toBe('');
-    // Who never heard may have written later.
+    // A write with an unknown outcome may have taken effect later.
     const unknown = txn('a', [0, null], [append('x', '1')]);
     expect(found(unknown, txn('r', [20, 30], [list('x')]), txn('s', [40, 50], [list('x', '1')]))).toEqual([]);
     const again = [txn('r', [20, 30], [list('x', '1')]), txn('s', [40, 50], [list('x')])];
     expect(found(unknown, ...again)).toEqual(['strictSerializability']);
   });
 
-  it('elements that are lost, doubled, invented, of a failure, or in two orders', () => {
+  it('reports elements that are lost, duplicated, invented, from a failed write, or in two orders', () => {
     const [a, b] = [txn('a', [0, 10], [append('x', '1')]), txn('b', [0, 10], [append('x', '2')])];
     const read = (...elements: readonly string[]): HistoryOperation =>
       txn('r', [20, 30], [list('x', ...elements)]);
@@ -114,7 +114,7 @@ describe('lists', () => {
   });
 });
 
-it('elements that two wrote are refused: nobody could tell whose was found', () => {
+it('rejects an element with two writers as ambiguous', () => {
   for (const step of [append('x', '1'), add('x', '1')]) {
     const both = ['a', 'b'].map((name) => txn(name, atOnce, [step]));
     expect(() => checkTransactions(both)).toThrow('"1" was written to "x" by "a" at 0 and "b" at 0');
@@ -183,7 +183,7 @@ describe('counters', () => {
   });
 });
 
-describe('histories of an honest store', () => {
+describe('histories of a correct store', () => {
   /** Transactions take effect one by one, at a moment between call and return. */
   function honest(random: Prng, count: number): HistoryOperation[] {
     const lists = new Map<string, string[]>();
@@ -205,7 +205,7 @@ describe('histories of an honest store', () => {
     }).filter(({ steps = [] }) => steps.length > 0);
   }
 
-  it('are right, and wrong once a read is an older one', () => {
+  it('pass, and fail once a read is made stale', () => {
     let stale = 0;
     for (let seed = 1; seed <= 200; seed++) {
       const random = new Prng(seed);

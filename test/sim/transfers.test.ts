@@ -1,5 +1,6 @@
-// Money moves between accounts while nodes fail and are cut off: whoever looks finds the same total, no
-// account is overdrawn, and each holds what the receipts say. KVORUM_SEEDS: how many seeds; KVORUM_SEED: one.
+// Transfers money between accounts while nodes fail and are partitioned. Every audit must find the same
+// total, no account may be overdrawn, and balances must match the receipts. `KVORUM_SEEDS` sets the number of
+// seeds, and `KVORUM_SEED` runs one.
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
@@ -12,7 +13,7 @@ const seeds = only === undefined ? Array.from({ length: Number(count) }, (_, i) 
 const accounts = ['accounts/a', 'accounts/b', 'accounts/c', 'accounts/d'];
 const opening = 100;
 
-/** Gives whether there was enough. The receipt says what each account got. */
+/** Returns whether the balance was sufficient. The receipt records each account's change. */
 function transfer(kv: Kvorum, random: Prng, receipt: string): Promise<boolean> {
   const from = random.pick(accounts);
   const to = random.pick(accounts.filter((account) => account !== from));
@@ -27,7 +28,7 @@ function transfer(kv: Kvorum, random: Prng, receipt: string): Promise<boolean> {
   });
 }
 
-/** Key by key, so that only the transaction makes them of one moment. */
+/** Reads key by key, so that only the transaction makes the reads consistent. */
 async function audit(kv: Kvorum): Promise<void> {
   const balances = await kv.transact(async (tx) => {
     const found: number[] = [];
@@ -38,7 +39,7 @@ async function audit(kv: Kvorum): Promise<void> {
   expect(Math.min(...balances)).toBeGreaterThanOrEqual(0);
 }
 
-/** `told`: of each receipt whether it must be there, where that is known. */
+/** `told` records whether each receipt must exist, where that is known. */
 async function work(c: TestCluster, id: number, untilMs: number, told: Map<string, boolean>): Promise<void> {
   const random = new Prng(10 * c.seed + id);
   const kv = c.client({ name: `c${id}`, timeoutMs: random.pick([100, 1_000, 5_000]) });

@@ -1,4 +1,4 @@
-// What a run asks of its watches: whoever is told more and more has time for it, whoever is stuck is noticed.
+// Tests watch liveness checks: a slow watch that makes progress gets time, and a stuck one is reported.
 
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Streams } from '../../src/server/front/streams.js';
@@ -9,10 +9,10 @@ import { runSimulation } from '../../src/sim/run/simulator.js';
 import { planWith } from './regressions.js';
 
 const safetyMs = 20_000;
-/** Enough for a watch that is told one payload in a round trip. */
+/** Enough for a watch that receives one payload per round trip. */
 const amplyMs = 160_000;
 
-/** Round trips of half a second, and a watch that has nearly all of 200 writes before it at the healing. */
+/** Round trips take half a second, and the watch has a backlog of nearly 200 writes at healing. */
 function farAway(windowBytes: number, healMs = amplyMs): Plan {
   const plan = planWith(1, [], safetyMs);
   const timing = { heartbeatIntervalMs: 100, electionTimeoutMsMin: 1_200, electionTimeoutMsMax: 1_500 };
@@ -31,7 +31,7 @@ function farAway(windowBytes: number, healMs = amplyMs): Plan {
   };
 }
 
-/** What breaks in the run, which ends before its time is over. */
+/** The violations of a run that ends before its time limit. */
 function brokenEarlyIn(plan: Plan): string[] {
   const { violations, virtualMs } = runSimulation(plan);
   expect(virtualMs).toBeLessThan(plan.safetyMs + plan.healMs);
@@ -42,18 +42,18 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-describe('a watch that is told one payload in a round trip', () => {
-  it('has as long as it takes', () => {
+describe('a watch that receives one payload per round trip', () => {
+  it('gets as long as it needs', () => {
     expect(brokenEarlyIn(farAway(1))).toEqual([]);
   });
 
-  it('may be on its way when the time is over', () => {
+  it('may still be catching up when the run ends', () => {
     const { violations, virtualMs } = runSimulation(farAway(1, 60_000));
     expect(violations).toEqual([]);
     expect(virtualMs).toBe(safetyMs + 60_000);
   });
 
-  it('is noticed when it gets stuck on its way', () => {
+  it('is reported when it gets stuck', () => {
     const credit = Reflect.get(Streams.prototype, 'credit');
     let credits = 0;
     vi.spyOn(Streams.prototype, 'credit').mockImplementation(function (this: Streams, ...given) {
@@ -64,8 +64,8 @@ describe('a watch that is told one payload in a round trip', () => {
   });
 });
 
-describe('a watch that is told of nothing new', () => {
-  it.each([1, 262_144])('is noticed, with a window of %i bytes', (windowBytes) => {
+describe('a watch that receives nothing new', () => {
+  it.each([1, 262_144])('is reported, with a window of %i bytes', (windowBytes) => {
     vi.spyOn(WatchHub.prototype, 'applied').mockReturnValue(undefined);
     expect(brokenEarlyIn(farAway(windowBytes))).toEqual(['watchLiveness']);
   });

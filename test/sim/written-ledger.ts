@@ -1,6 +1,5 @@
-// What clients of a test cluster wrote and were told, over its end and its new beginning, and what of it must
-// be in the history of the new one. Revisions tell which of the two gave them: the new one's are at least
-// 2^32 higher.
+// Records the writes of a test cluster's clients across a restore, and checks which must be in the new
+// history. The new cluster's revisions are at least 2^32 higher, which shows which cluster served a write.
 
 import { KvorumError } from '../../src/client/index.js';
 import type { StoreRecord } from '../../src/kv/store.js';
@@ -14,20 +13,20 @@ export interface Write {
   /** Unique; `undefined`: the key was deleted. */
   readonly value: string | undefined;
   readonly calledMs: number;
-  /** Of its lock, if it was guarded by one. */
+  /** The fencing token, if the write was guarded. */
   readonly token: number | undefined;
-  /** Of an acknowledged write that had an effect. */
+  /** Set for an acknowledged write that had an effect. */
   revision: number | undefined;
-  /** Until it ends nobody knows whether it takes place. */
+  /** `unknown` until the write completes. */
   outcome: 'done' | 'none' | 'unknown';
 }
 
-/** The cluster ended, and another one began with what was saved of it. */
+/** Describes the backup from which the new cluster started. */
 export interface Restored {
   readonly atMs: number;
-  /** Whatever was acknowledged at a revision up to this one was saved … */
+  /** Every write acknowledged up to this revision is in the backup. */
   readonly through: number;
-  /** … and whatever came later was not; else it may have been. */
+  /** If true, no later write is in the backup; otherwise some may be. */
   readonly isAll: boolean;
 }
 
@@ -56,7 +55,7 @@ export class WrittenLedger {
     }
   }
 
-  /** What is wrong, in words, with the history that the new cluster has. */
+  /** Describes the errors in the new cluster's history. */
   judge(c: TestCluster): string[] {
     const raisedBy = raiseOf(c);
     const versions = historyOf(c);
@@ -89,13 +88,13 @@ export class WrittenLedger {
       if (place === 'lost' && value !== undefined && found.length > 0)
         return words('it came after the backup');
     }
-    // Deletions of a key have no names of their own.
+    // Deletions have no unique value to identify them.
     if (value === undefined) return [];
     if (outcome === 'none' && found.length > 0) return words('it was told to have had no effect');
     return found.length > 1 ? words('it took place more than once') : [];
   }
 
-  /** Where an acknowledged write must be now. */
+  /** The revision at which an acknowledged write must be after the restore. */
   private placeOf(revision: number, raisedBy: number): number | 'lost' | 'anywhere' {
     const { through = 0, isAll = true } = this.restored ?? {};
     if (revision > raisedByMin) return revision;
@@ -104,7 +103,7 @@ export class WrittenLedger {
   }
 }
 
-/** Of the restored cluster: no story has as many revisions as the steps in which they are raised. */
+/** The restored cluster's revision offset. No scenario has enough revisions to reach the next offset step. */
 export function raiseOf(c: TestCluster): number {
   const newest = Math.max(...c.nodes.map((node) => c.status(node).revision ?? 0));
   return newest - (newest % 2 ** 20);
