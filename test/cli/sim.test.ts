@@ -137,10 +137,10 @@ describe('the coverage table', () => {
       '12     0.4 %       1 %  torn tails: a crash had left half a write at the end of the log',
       '',
       'faults',
-      '7       1 %            fault: reset: links break',
+      '7       1 %            fault: reset: connections are reset',
       '',
       'errors that clients got',
-      '3     0.2 %            failed with TIMEOUT, unknown: it may have had its effect',
+      '3     0.2 %            failed with TIMEOUT, unknown: it may have taken effect',
     ]);
   });
 
