@@ -1,7 +1,6 @@
-// The cluster time of one node, for drawing sessions. It is heard in the handshake and in the leader's own
-// notices; when that is too long ago, it is asked for over a link of its own that is closed right after the
-// handshake. The time is taken as the node says it, without adding what has passed here: cluster time may
-// have stood still, and nothing may be drawn in its future.
+// Tracks one node's cluster time, which new sessions are created with. It comes from the handshake and from
+// the leader's own notices; if it is too old, a separate short-lived link fetches it. Locally elapsed time is
+// never added: cluster time may have stood still, and a session must not be created in its future.
 
 import { KvorumError } from '../../base/errors.js';
 import { encodeClientFrames } from '../../wire/clients/request-codec.js';
@@ -74,14 +73,14 @@ export class ClusterTime implements ClusterTimeSource {
   private readonly address: string;
   private readonly onNews: () => void;
   private timeMs = 0;
-  /** Local time at which it was learned; -Infinity: not to be used. */
+  /** Local time at which it was received; -Infinity if it must not be used. */
   private learnedAtMs = -Infinity;
   private nodeId: string | undefined;
   private probe: ClockProbe | undefined;
-  /** Set after a probe that failed: the next one waits. */
+  /** Delays the next probe after a failed one. */
   private readonly pause: Alarm;
 
-  /** `onNews`: it is worth asking again, because the time was learned or may be asked for again. */
+  /** `onNews` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. */
   constructor(context: EngineContext, address: string, onNews: () => void) {
     this.context = context;
     this.address = address;
@@ -89,19 +88,19 @@ export class ClusterTime implements ClusterTimeSource {
     this.pause = new Alarm(context.alarms, () => this.onNews());
   }
 
-  /** The node said it on its connection. */
+  /** Records a time that the node reported on its connection. */
   learn(nodeId: string, clusterTimeMs: number): void {
     this.nodeId = nodeId;
     this.timeMs = clusterTimeMs;
     this.learnedAtMs = this.context.env.clock.nowMs();
   }
 
-  /** The cluster found it too old. */
+  /** Discards the time, because the cluster rejected it as too old. */
   distrust(): void {
     this.learnedAtMs = -Infinity;
   }
 
-  /** The connection is gone: all is forgotten. */
+  /** Discards all state after the connection is lost. */
   reset(): void {
     this.learnedAtMs = -Infinity;
     this.pause.clear();

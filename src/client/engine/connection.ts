@@ -1,6 +1,6 @@
-// The connection to one address: dialing with back-off, handshake, and answers matched to requests. It
-// decides nothing about requests: what is answered, unsent or lost goes to `ConnectionEvents`. Requests leave
-// it exactly once, by one of these three or because the engine takes them back.
+// The connection to one address: dials with back-off, performs the handshake and matches responses to
+// requests. It makes no retry decisions. Each request leaves it exactly once: reported to `ConnectionEvents`
+// as responded to, unsent or lost, or taken back by the engine.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
@@ -20,38 +20,42 @@ import { StreamTable, type StreamHandle, type StreamReader, type StreamRequest }
 import { Alarm } from './timer-queue.js';
 
 /**
- * `down`: waits to dial again; `parked`: leads to a node that has a connection already, waits until that one
- * is lost; `dialing`: no hello yet; `ready`: requests may be sent; `stopped`: for good.
+ * `down`: waiting to redial. `parked`: a duplicate of another connection to the same node, idle until that
+ * one is lost. `dialing`: no hello yet. `ready`: requests may be sent. `stopped`: closed permanently.
  */
 export type ConnectionState = 'down' | 'parked' | 'dialing' | 'ready' | 'stopped';
 
 export interface ConnectionEvents {
-  /** Returns why the node must not be talked to, or `duplicate`, or `undefined` to accept it. */
+  /**
+   * Returns an error to reject the node, `duplicate` if it is already connected, or `undefined` to accept it.
+   */
   onHello(connection: Connection, hello: ServerHello): KvorumError | 'duplicate' | undefined;
-  /** The cluster is another one, made of a backup: nothing that was asked before can be known any more. */
+  /**
+   * The cluster was replaced by one restored from a backup, so the outcome of earlier requests is unknowable.
+   */
   onRestored(): void;
-  /** A node greets again: the members are others than before. */
+  /** A node sent another hello because the membership changed. */
   onMembers(hello: ServerHello): void;
   onReady(connection: Connection): void;
   onLeaderNotice(connection: Connection, notice: LeaderNotice): void;
   onAnswer(connection: Connection, request: SentRequest, answer: EngineResult | ErrorAnswer): void;
   /** A response to a request that was given up or sent to another node. */
   onLateAnswer(answer: EngineResult | ErrorAnswer): void;
-  /** These were not sent: nothing of them has left. */
+  /** No part of these requests was sent. */
   onUnsent(requests: readonly SentRequest[]): void;
-  /** The connection is gone, or a dial failed. These were sent and not answered. */
+  /** The connection was lost, or a dial failed. `requests` were sent and got no response. */
   onLost(connection: Connection, requests: readonly SentRequest[]): void;
-  /** Frames of streams wait to be flushed. */
+  /** Stream frames are waiting to be flushed. */
   onGathered(): void;
   /** Its cluster time was refreshed, or could not be. */
   onClusterTime(): void;
-  /** The node is silent although an answer of it is waited for. */
+  /** The node is silent although a response is outstanding. */
   onSuspect(connection: Connection): void;
-  /** Nobody is connected who leads and answers: whoever can tell of another leader is missed. */
+  /** No responsive leader is connected, so any node's leader notice is needed. */
   readonly isLeaderMissing: boolean;
 }
 
-/** How long a connection that took nothing is left alone. */
+/** How long to wait before sending again on a link that rejected a message. */
 const blockedMs = 5;
 /** A connection that lived this long is dialed again without back-off. */
 const stableMs = 1_000;
@@ -59,37 +63,40 @@ const stableMs = 1_000;
 export class Connection implements LinkOwner, RequestCarrier {
   readonly address: string;
   state: ConnectionState = 'down';
-  /** Who answered at this address last. */
+  /** The node that last responded at this address. */
   nodeId: string | undefined = undefined;
   /** The highest format level that this node knows. */
   formatLevelMax = 0;
-  /** Who leads as this node says, while ready. */
+  /** The leader according to this node, while the connection is ready. */
   leaderId: string | undefined = undefined;
   leaderTerm = 0;
-  /** Why nobody leads, as this node says; empty when somebody does. */
+  /** This node's explanation of why there is no leader; empty if there is one. */
   noLeaderWords = '';
-  /** It refused to act as leader; until then it is not taken for one. */
+  /** After NOT_LEADER, the node is not treated as leader until this time. */
   deniedUntilMs = -Infinity;
-  /** Milliseconds from question to answer; smoothed when it rises. */
+  /** Round-trip time; smoothed when it rises. */
   latencyMs = Infinity;
   readsOutstanding = 0;
   readonly reads: ReadStanding;
   readonly clusterTime: ClusterTime;
-  /** Why it was lost or could not be reached, and when. */
+  /** Why and when the connection was last lost or failed to open. */
   lastError: KvorumError | undefined = undefined;
   failedAtMs = -Infinity;
   private readonly context: EngineContext;
   private readonly events: ConnectionEvents;
   private link: LinkId | undefined;
-  /** Sent and not answered, by request number. */
+  /** Requests awaiting a response, by request id. */
   private readonly outstanding = new AscendingMap<SentRequest>();
   private readonly streams: StreamTable;
   private readonly outbox: Outbox;
   private readonly liveness: Liveness;
-  /** Of the last ping. The pong of an earlier one, which stood behind many answers, measures nothing. */
+  /**
+   * The id of the latest ping. A pong for an earlier one was queued after many responses, and is no valid
+   * sample.
+   */
   private pingId = 0;
   private blockedUntilMs = -Infinity;
-  /** The link took nothing when it was given something last: its buffer is full, or it is closing. */
+  /** The link rejected the last message: its buffer is full, or it is closing. */
   private isRefusing = false;
   private openedAtMs = 0;
   private readyAtMs = 0;
@@ -109,7 +116,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.streams = new StreamTable({
       nextRequestId: () => context.nextRequestId(),
       send: (frame) => {
-        // What is said while the streams of a lost link are ending has nobody to go to.
+        // Drop frames that streams send while they are being ended after a lost link.
         if (this.state !== 'ready') return;
         this.outbox.add(frame, undefined, frame.kind === 'openStream' ? frame.argument.length : 0);
         events.onGathered();
@@ -138,7 +145,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     });
   }
 
-  /** Silent although it was pinged. */
+  /** Whether the node has stayed silent despite a ping. */
   get isSuspect(): boolean {
     return this.liveness.isSuspect;
   }
@@ -147,7 +154,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     return this.liveness.hasHeardSince(sinceMs);
   }
 
-  /** Dials now if it waits to dial. */
+  /** Dials immediately if the connection is down or parked. */
   dial(): void {
     if (this.state !== 'down' && this.state !== 'parked') return;
     this.state = 'dialing';
@@ -156,7 +163,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.link = this.context.open(this.address, this);
   }
 
-  /** For good; its requests are not reported. */
+  /** Closes permanently, without reporting the outstanding requests. */
   stop(reason: string): void {
     this.flush(this.context.env.clock.nowMs());
     this.reset();
@@ -164,7 +171,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.state = 'stopped';
   }
 
-  /** What is at the other end is not wanted any more. */
+  /** Drops a ready connection and redials immediately. */
   leave(reason: string): void {
     if (this.state !== 'ready') return;
     this.fail(new KvorumError('UNAVAILABLE', reason));
@@ -178,13 +185,13 @@ export class Connection implements LinkOwner, RequestCarrier {
 
   // ---- requests
 
-  /** Whether a further request may be added now. */
+  /** Whether another request may be added now. */
   hasRoom(nowMs: number): boolean {
     if (this.state !== 'ready' || this.isCongested(nowMs)) return false;
     return this.outstanding.size + this.outbox.count < this.context.limits.connectionRequestsMax;
   }
 
-  /** Its buffers are full; nobody says when they are not any more. */
+  /** Whether the send buffers are full. No event signals that they have drained, so callers poll. */
   isCongested(nowMs: number): boolean {
     if (this.state !== 'ready' || this.link === undefined) return false;
     const { limits, env } = this.context;
@@ -192,12 +199,11 @@ export class Connection implements LinkOwner, RequestCarrier {
     return nowMs < this.blockedUntilMs || bufferedBytes >= limits.connectionBufferBytesMax;
   }
 
-  /** Something waits here to be sent. */
   get hasUnsent(): boolean {
     return this.outbox.count > 0;
   }
 
-  /** Takes a request for the next message. The caller flushes in the same turn. */
+  /** Adds a request to the next message. The caller flushes in the same tick. */
   add(request: PendingRequest, nowMs: number): void {
     const requestId = this.context.nextRequestId();
     request.send(this, requestId);
@@ -212,19 +218,21 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.outbox.add({ kind: 'cancel', requestId: request.requestId }, undefined, 0);
   }
 
-  /** Takes back what was sent and is chosen: it goes elsewhere. */
+  /**
+   * Removes and returns the outstanding requests that `choose` selects, so that they can be sent elsewhere.
+   */
   takeBack(choose: (request: SentRequest) => boolean): SentRequest[] {
     const taken = this.outstanding.values().filter(choose);
     for (const request of taken) this.forget(request, true);
     return taken;
   }
 
-  /** Finds out now whether the node is still there, and how far away. */
+  /** Pings now, to check liveness and measure latency. */
   doubt(nowMs: number): void {
     if (this.state === 'ready') this.liveness.doubt(nowMs);
   }
 
-  /** Sends what was gathered, in messages near the target size. */
+  /** Sends the buffered frames, in messages near the target size. */
   flush(nowMs: number): void {
     if (this.outbox.flush(nowMs)) return;
     this.blockedUntilMs = nowMs + blockedMs;
@@ -234,7 +242,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   private send(message: Uint8Array): boolean {
     const { env } = this.context;
     const isTaken = this.link !== undefined && env.network.send(this.link, message);
-    // A socket may be closing for long, and tells nobody: what cannot be sent is waited for as an answer is.
+    // A socket can stay in the closing state for long without an event, so a failed send starts the liveness
+    // timer as an outstanding request does.
     if (!isTaken && !this.isRefusing && this.outstanding.size === 0) this.liveness.waits(env.clock.nowMs());
     this.isRefusing = !isTaken;
     return isTaken;
@@ -254,19 +263,18 @@ export class Connection implements LinkOwner, RequestCarrier {
 
   // ---- streams
 
-  /** Whether a further stream may be opened now, as far as this side is concerned. */
+  /** Whether the client's own limits allow another stream. */
   get hasRoomForStream(): boolean {
     return this.streams.hasRoom && this.outbox.count < this.context.limits.connectionRequestsMax;
   }
 
-  /** Opens a stream on a connection that is ready and has room for it. */
+  /** Opens a stream. The connection must be ready and below its stream limit. */
   openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
     const isFirst = this.outstanding.size === 0 && this.streams.size === 0;
     if (isFirst) this.liveness.waits(this.context.env.clock.nowMs());
     return this.streams.add(request, reader, this.nodeId);
   }
 
-  /** Nobody reads them any more. */
   endStreams(error: KvorumError): void {
     this.streams.endAll(error);
   }
@@ -274,7 +282,8 @@ export class Connection implements LinkOwner, RequestCarrier {
   // ---- the link
 
   linkOpened(): void {
-    // A node of a later restore does not know this one, and would refuse it: its hello is judged here.
+    // A node of a later restore would reject this cluster id as unknown. Omit it, and verify the node's hello
+    // here instead.
     const clusterId = this.context.lineage.isRestored ? undefined : this.context.clusterId;
     this.outbox.add({ kind: 'hello', ...ownVersions, clusterId }, undefined, 0);
     this.flush(this.context.env.clock.nowMs());
@@ -286,7 +295,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.liveness.heard(nowMs);
     try {
       for (const frame of decodeServerFrames(message)) {
-        // A frame before this one may have been the last of the connection.
+        // An earlier frame may have closed the connection.
         if (this.link !== link) return;
         if (this.state === 'dialing') this.receiveFirst(frame, nowMs);
         else this.receive(frame, nowMs);
@@ -383,7 +392,7 @@ export class Connection implements LinkOwner, RequestCarrier {
 
   private answered(frame: EngineResult | ErrorAnswer, nowMs: number): void {
     const request = this.outstanding.get(frame.requestId);
-    // Not waited for any more: given up, or taken to another node.
+    // The request was abandoned or moved to another node.
     if (request === undefined) {
       this.events.onLateAnswer(frame);
       return;
@@ -435,7 +444,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.clusterTime.learn(notice.leaderId, notice.clusterTimeMs);
   }
 
-  /** Whoever is busy makes a way look longer, and nothing makes it look shorter: less counts at once. */
+  /** Load can inflate a sample but nothing can shrink one, so a lower sample applies immediately. */
   private measured(latencyMs: number): void {
     this.latencyMs = Math.min(latencyMs, 0.8 * this.latencyMs + 0.2 * latencyMs);
   }
@@ -446,7 +455,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.flush(nowMs);
   }
 
-  /** Closes the link because of what was heard on it, or not heard. */
+  /** Closes the link after an error or a timeout. */
   private fail(error: KvorumError): void {
     this.closeLink(`${error.code}: ${error.message}`.slice(0, 120));
     this.lost(error);

@@ -1,6 +1,6 @@
-// All connections of one client: to the endpoints it was given and to the members it hears of. Knows which
-// cluster the client belongs to, who leads, and where a request can go. A notice of a higher term supersedes
-// all of lower ones; a node that does not act as leader is not taken for one because others still say so.
+// All connections of one client, to its endpoints and to the members it discovers. Tracks the cluster id and
+// the leader, and chooses a connection for each request. A leader notice of a higher term supersedes lower
+// ones, and a node that denies being leader overrides what other nodes report.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -18,7 +18,7 @@ import { Alarm } from './timer-queue.js';
 export interface Addresses {
   /** host:port of one node or more. */
   readonly endpoints: readonly string[];
-  /** The addresses that nodes give for each other are not used. Default false. */
+  /** Ignore the member addresses that nodes advertise. Default false. */
   readonly endpointsOnly?: boolean;
 }
 
@@ -31,18 +31,18 @@ export class Connections {
   /** At most `addressesMax`, one per address. */
   private readonly byAddress = new Map<string, Connection>();
   private readonly route = new ReadRoute<Connection>(this.byAddress);
-  /** As the node said that answered last; stays empty with `endpointsOnly`. */
+  /** From the latest hello; stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
   /** The ready connection to the leader. */
   private leaderConnection: Connection | undefined;
-  /** The highest term heard of. */
+  /** The highest term seen. */
   private termMax = 0;
-  /** Since when nobody is known to lead in `termMax`; `undefined` while somebody is. */
+  /** Since when no leader has been known in `termMax`; `undefined` while one is known. */
   private leaderlessSinceMs: number | undefined;
-  /** Looks again when a denial ends, or when it is time to try a leader of a lower term. */
+  /** Re-evaluates the leader when a denial expires, or when it is time to try a leader of a lower term. */
   private readonly reviewAlarm: Alarm;
 
-  /** `onLeaderChange` is called whenever `leader` has become another connection, or none. */
+  /** `onLeaderChange` is called whenever `leader` changes, including to `undefined`. */
   constructor(
     context: EngineContext,
     { endpoints, endpointsOnly = false }: Addresses,
@@ -62,7 +62,7 @@ export class Connections {
     return this.leaderConnection;
   }
 
-  /** Nobody is connected who leads and answers. */
+  /** Whether no responsive leader is connected. */
   get isLeaderMissing(): boolean {
     return this.leaderConnection === undefined || this.leaderConnection.isSuspect;
   }
@@ -81,10 +81,7 @@ export class Connections {
     this.leaderConnection = undefined;
   }
 
-  /**
-   * Whom to ask for the state of the cluster: the members, or before any is known the endpoints, without an
-   * id.
-   */
+  /** The members or, until any are known, the endpoints without node ids. */
   nodes(): { readonly nodeId: string | undefined; readonly address: string }[] {
     if (this.members.length > 0) return [...this.members];
     return this.endpoints.map((address) => ({ nodeId: undefined, address }));
@@ -98,7 +95,7 @@ export class Connections {
     return (nodeId === undefined ? undefined : this.readyTo(nodeId)) ?? direct;
   }
 
-  /** The connection for a read now; `undefined`: none has room. */
+  /** Chooses the connection for a read; `undefined` if none has capacity. */
   forRead(request: PendingRequest, nowMs: number): Connection | undefined {
     const { leader } = this;
     if (request.needsLeader) return leader?.hasRoom(nowMs) === true ? leader : undefined;
@@ -116,7 +113,7 @@ export class Connections {
     }
     if (nearest && best !== undefined && ++best.reads.share > shareMax) {
       for (const { reads } of this.byAddress.values()) reads.share >>>= 1;
-      // Who is far may only have been measured at a bad moment, such as in the handshake of a busy client.
+      // A high latency may be one bad sample, such as the handshake of a busy client, so measure again.
       this.doubtAll(nowMs);
     }
     return best;
@@ -158,7 +155,10 @@ export class Connections {
     return this.denial ?? new KvorumError('UNAVAILABLE', `${what} is connected (${this.describe()})`);
   }
 
-  /** A node refused this client's identity or version at the last dial, and no other one is connected or yet to answer. */
+  /**
+   * The error to fail with if a node rejected this client's identity or version at the last dial and no other
+   * node is connected or still on its first dial.
+   */
   get denial(): KvorumError | undefined {
     let denial: KvorumError | undefined;
     for (const { address, state, lastError } of this.byAddress.values()) {
@@ -169,7 +169,7 @@ export class Connections {
     return denial;
   }
 
-  /** What every address is doing, for messages to people. */
+  /** The state of every address, for error messages. */
   describe(): string {
     return Object.entries(this.reasons())
       .map(([address, reason]) => `${address}: ${reason}`)
@@ -188,7 +188,7 @@ export class Connections {
     return reasons;
   }
 
-  /** What a node that is connected says of the leader, and why that does not help. */
+  /** Describes a connected node's view of the leader, and why that leader cannot be used. */
   private standing({ nodeId, leaderId, noLeaderWords }: Connection): string {
     if (leaderId === undefined) {
       const fact = `connected to ${nodeId}, which knows no leader`;
@@ -200,11 +200,11 @@ export class Connections {
     return `${follows}; ${leaderId} is not among the endpoints that answered, and only they may be used`;
   }
 
-  // ---- what connections report
+  // ---- connection events
 
   /**
-   * Whether a node that greets is the right one. Learns the cluster from the first, and the members from
-   * each. `seen`: the newest revision that this client was told of.
+   * Verifies a node's hello. Takes the cluster id from the first hello and the members from each. `seen` is
+   * the newest revision that this client has seen.
    */
   greeted(connection: Connection, hello: ServerHello, seen: Revision): KvorumError | 'duplicate' | undefined {
     const { context } = this;
@@ -233,15 +233,15 @@ export class Connections {
     return other !== undefined && other !== connection ? 'duplicate' : undefined;
   }
 
-  /** Whether the node is of a cluster that has taken the place of this client's, `ownId`. */
+  /** Whether the node belongs to a cluster that has replaced this client's cluster, `ownId`. */
   private isSuccessor(hello: ServerHello, ownId: string, seen: Revision): boolean {
     if (hello.earlierIds?.includes(ownId)) return true;
     if (hello.clusterId === ownId || !this.context.lineage.isLaterSibling(hello, seen)) return false;
-    // One backup may have been restored twice on purpose: a cluster that answers is not left for its sibling.
+    // A backup may have been restored twice on purpose, so never leave a reachable cluster for its sibling.
     return [...this.all].every(({ state }) => state !== 'ready');
   }
 
-  /** The cluster of this client is gone; another one was made of a backup. */
+  /** Switches to a cluster that was restored from a backup of the previous one. */
   private restored(first: Connection, { clusterId }: ServerHello): void {
     this.context.clusterId = clusterId;
     this.termMax = 0;
@@ -251,7 +251,7 @@ export class Connections {
     for (const connection of this.byAddress.values()) if (connection !== first) connection.leave(fact);
   }
 
-  /** Members have come or gone. Who is none any more is given up when its connection ends. */
+  /** Applies a membership change. A removed member is dropped once its connection ends. */
   learned({ members }: ServerHello): void {
     if (this.endpointsOnly) return;
     this.members = members;
@@ -267,7 +267,7 @@ export class Connections {
   }
 
   lost(connection: Connection): void {
-    // Other addresses of the same node were not needed so far.
+    // Parked addresses of the same node are needed now.
     for (const other of this.byAddress.values()) {
       if (other.state === 'parked' && other.nodeId === connection.nodeId) other.dial();
     }
@@ -277,27 +277,24 @@ export class Connections {
   }
 
   /**
-   * The machine was suspended: nobody knows whether the node still has its side of a connection, and what is
-   * sent into one that it has not may neither be trusted nor repeated. They are made anew.
+   * Reconnects after this machine was suspended. The node may have closed its side meanwhile, and a write
+   * sent on such a connection would have an unknown outcome and could not be retried safely.
    */
   suspended(unseenMs: number): void {
     for (const connection of this.byAddress.values()) connection.suspended(unseenMs);
   }
 
-  /** The node does not answer. */
+  /** Handles a node that has stopped responding. */
   suspected(connection: Connection): void {
     if (connection === this.leaderConnection) this.doubtAll(this.context.env.clock.nowMs());
   }
 
-  /**
-   * The leader is missing, and whoever could tell of another one may be gone as well without a word: that is
-   * found out now, not when it is needed.
-   */
+  /** Pings all nodes, so that silently dead connections are found before their leader notices are needed. */
   private doubtAll(nowMs: number): void {
     for (const connection of this.byAddress.values()) connection.doubt(nowMs);
   }
 
-  /** A node told who leads. A leader that is not connected is dialed without waiting. */
+  /** Handles a leader notice. A leader that is not connected is dialed immediately. */
   noticed(leaderId: string | undefined): void {
     this.review();
     if (leaderId === undefined || this.leaderConnection !== undefined) return;
@@ -306,14 +303,14 @@ export class Connections {
     }
   }
 
-  /** The node answered that it does not lead, whatever it and others said before. */
+  /** Handles NOT_LEADER, which overrides what this node and others reported earlier. */
   denied(connection: Connection): void {
     const { env, limits } = this.context;
     connection.deniedUntilMs = env.clock.nowMs() + limits.leaderDenialMs;
     this.review();
   }
 
-  /** Finds out again who leads. */
+  /** Re-evaluates which node is the leader. */
   review(): void {
     const nowMs = this.context.env.clock.nowMs();
     let leaderId: string | undefined;
@@ -352,7 +349,7 @@ export class Connections {
     this.onLeaderChange(this.leaderConnection);
   }
 
-  /** Whether the node said to lead in `term` says otherwise itself. */
+  /** Whether the reported leader of `term` itself denies being the leader. */
   private denies(nodeId: string, term: number, nowMs: number): boolean {
     const itself = this.readyTo(nodeId);
     if (itself === undefined) return false;
@@ -372,7 +369,7 @@ export class Connections {
     return (member?.nodeId ?? connection.nodeId) === nodeId;
   }
 
-  /** An address that was a member's and is not any more is given up once its connection is gone. */
+  /** Forgets the address of a removed member once its connection is gone. */
   private dropFormer(connection: Connection): void {
     const { address } = connection;
     if (this.endpoints.includes(address)) return;
@@ -395,12 +392,12 @@ export class Connections {
   }
 }
 
-/** Then all shares are halved: a node that was away has little to make up for. */
+/** At this count all shares are halved, so that a node that was down has little to catch up on. */
 const shareMax = 16_384;
 
 /**
- * By what is outstanding alone, a node whose answers come a little sooner got twice the reads of another, and
- * more. So shares are kept even, until one node has this many times as many reads to answer as the other.
+ * Balancing by outstanding reads alone gives a slightly faster node twice the reads of another, or more. So
+ * shares are kept even until one node has this many times the backlog of the other.
  */
 const backlogFactor = 2;
 
@@ -409,8 +406,8 @@ function sharesWith({ readsOutstanding: a }: Connection, { readsOutstanding: b }
 }
 
 /**
- * Not the one to avoid, not a silent one, not one that is behind; when the nearest is wanted, not one that is
- * further away, and of two that are both busy the one with the smaller share; then the one with the fewest
+ * Ranks connections for a read. Prefers, in order: not the one to avoid, responsive, not lagging; for
+ * `nearest`, clearly closer and then, if both are busy, the smaller share; finally the fewest outstanding
  * reads.
  */
 function isBetter(

@@ -1,6 +1,5 @@
-// What the parts of one engine share: the outside, the limits, the timers, who owns which link, and the
-// cluster that the client belongs to, with its origins. No behaviour beyond drawing numbers, comparing
-// origins and keeping the table of links, which is bounded by the number of addresses.
+// State shared by the parts of one engine: environment, limits, timers, link owners (bounded by the number of
+// addresses), and the client's cluster with its restore lineage.
 
 import { Prng } from '../../base/prng.js';
 import type { Revision } from '../../kv/commands.js';
@@ -9,7 +8,7 @@ import type { ClientEnv, LinkId } from './env.js';
 import type { ClientLimits } from './limits.js';
 import { TimerQueue } from './timer-queue.js';
 
-/** Whoever opened a link hears of it. */
+/** Receives the events of a link that it opened. */
 export interface LinkOwner {
   linkOpened(): void;
   linkMessage(message: Uint8Array): void;
@@ -22,7 +21,7 @@ export class EngineContext {
   readonly alarms: TimerQueue;
   /** Links that were opened and have not been closed, by either side. */
   readonly links = new Map<LinkId, LinkOwner>();
-  /** Set by the first node that answers; changed only when the cluster was restored from a backup. */
+  /** Set by the first node that responds; changes only when the cluster is restored from a backup. */
   clusterId: string | undefined = undefined;
   readonly lineage = new Lineage();
   private readonly random: Prng;
@@ -55,26 +54,26 @@ export class EngineContext {
     return this.between(min, Math.min(max, min * 2 ** Math.min(failures, 30)));
   }
 
-  /** A number drawn from `min` .. `max`. */
+  /** A random number in `min` .. `max`. */
   between(min: number, max: number): number {
     return min + this.random.fraction() * (max - min);
   }
 }
 
-/** Clusters of the past that are remembered; the oldest is forgotten first. */
+/** How many earlier cluster ids are remembered; the oldest is dropped first. */
 const earlierMax = 64;
 
 type Origin = Pick<ServerHello, 'clusterId' | 'earlierIds' | 'compactedRevision'>;
 
 /**
- * Which clusters a client's own one comes from, so that it can follow to the restore of another backup when
- * the first was the wrong one. Must never lead back to a cluster that was left, nor to one that has revisions
- * which the client knows from elsewhere.
+ * The clusters that the client's cluster descends from, so that the client can follow a second restore when
+ * the first used the wrong backup. It must never lead back to a cluster that the client left, nor to one that
+ * reuses revisions the client has seen elsewhere.
  */
 export class Lineage {
   /** Clusters that were left, and those that a cluster of this client was restored from. */
   private readonly earlier = new Set<string>();
-  /** The highest that a cluster of this client has named. */
+  /** The highest compacted revision that any of this client's clusters has reported. */
   private compactedRevision: Revision = 0;
 
   /** Whether the client's cluster is a restored one. */
@@ -82,13 +81,13 @@ export class Lineage {
     return this.earlier.size > 0;
   }
 
-  /** A node of the client's cluster has greeted. */
+  /** Records the hello of a node of the client's cluster. */
   accepted({ earlierIds = [], compactedRevision = 0 }: Origin): void {
     for (const clusterId of earlierIds) this.left(clusterId);
     this.compactedRevision = Math.max(this.compactedRevision, compactedRevision);
   }
 
-  /** The cluster is of the past. */
+  /** Records a cluster as superseded. */
   left(clusterId: string): void {
     this.earlier.add(clusterId);
     const [oldest = ''] = this.earlier;
@@ -96,9 +95,9 @@ export class Lineage {
   }
 
   /**
-   * Whether another cluster is a later one of the same origin. Neither of two such knows of the other, so it
-   * must show: all that the client has seen is compacted there. Then watches get a resync, and no condition
-   * holds by chance.
+   * Whether another cluster is a later restore of the same origin. Siblings do not know of each other, so the
+   * test is that every revision the client has seen is compacted there. Watches then get a resync, and no
+   * condition can hold by coincidence.
    */
   isLaterSibling({ clusterId, earlierIds = [], compactedRevision = 0 }: Origin, seen: Revision): boolean {
     if (this.earlier.has(clusterId) || !earlierIds.some((id) => this.earlier.has(id))) return false;

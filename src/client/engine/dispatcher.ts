@@ -1,6 +1,6 @@
-// Sends what waits: once per tick, many requests in one message, writes in the order of their sequences.
-// Chooses the connection for each request and stamps writes. It never completes a request, except what cannot
-// be asked: the status of a node that is away, and what an older node could not read.
+// Sends queued requests once per tick, batched into messages, with writes in sequence order. Chooses each
+// request's connection and stamps writes. It fails only requests that cannot be sent: the status of an
+// unreachable node, and requests too new for the node's version.
 
 import { KvorumError } from '../../base/errors.js';
 import { commandLevels } from '../../kv/format-level.js';
@@ -14,7 +14,7 @@ import { Suspension } from './liveness.js';
 import { Alarm } from './timer-queue.js';
 import { isFinalRefusal } from './final-refusal.js';
 
-/** How soon a full buffer is looked at again. */
+/** How often a full buffer is polled. */
 const congestedMs = 5;
 
 export class Dispatcher {
@@ -86,7 +86,7 @@ export class Dispatcher {
       if (!leader.hasRoom(nowMs)) return;
       resends.remove(request);
       if (this.isTooNew(request, leader)) continue;
-      // Nothing of it is on its way, and its session may be over: a new stamp is safe and saves a refusal.
+      // No copy is in flight and its session may have expired, so a new stamp is safe and avoids a rejection.
       if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) writes.add(request);
       else this.sendWrite(request, leader, nowMs);
     }
@@ -100,7 +100,7 @@ export class Dispatcher {
   }
 
   private sendWrite(request: PendingRequest, leader: Connection, nowMs: number): void {
-    // A leader from before the raise that has not heard of its end could not read a command by slot.
+    // A leader from before the format upgrade, unaware that it was deposed, could not decode a session slot.
     if (leader.formatLevelMax < commandLevels.sessionSlot) request.session?.forgetSlot();
     leader.add(request, nowMs);
   }
@@ -114,7 +114,7 @@ export class Dispatcher {
     }
   }
 
-  /** Fails what the node could not read: its version is older than this one. */
+  /** Fails a request that the node's older version could not decode. */
   private isTooNew(request: PendingRequest, { nodeId, formatLevelMax }: Connection): boolean {
     const level = request.rule.level(request.request);
     if (level <= formatLevelMax) return false;
@@ -126,7 +126,7 @@ export class Dispatcher {
 
   private pumpStatus(nowMs: number): void {
     for (const request of this.queues.statuses.values()) {
-      // Whoever is told that one has failed may give up others.
+      // The callback of a failed request may have cancelled others.
       if (request.state !== 'queued') continue;
       const endpoint = request.rule.endpoint(request.request);
       const connection =
@@ -142,7 +142,7 @@ export class Dispatcher {
     }
   }
 
-  /** A node that cannot be reached has no status; nobody waits longer than it takes to know. */
+  /** Fails a status request as soon as its node is known to be unreachable. */
   private failUnreachable(request: PendingRequest, connection: Connection): void {
     if (connection.failedAtMs < request.submittedAtMs || connection.lastError === undefined) return;
     const message = `${connection.address} is not reachable: ${connection.lastError.message}`;

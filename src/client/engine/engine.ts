@@ -1,8 +1,9 @@
-// The client's engine: requests in, answers out. It finds the leader, keeps sessions, sends again what may be
-// sent again, and holds every deadline. Synchronous and without promises, so that the simulator runs it as it
-// is. Must never complete a request twice or not at all, never say `none` of a write that may take effect,
-// and never send a write with a new stamp while a copy with the old one can take effect.
-// Source: dissertation §6.2 (finding the leader) and §6.3 (linearizable semantics by sessions).
+// The client engine: finds the leader, manages sessions, retries requests and enforces deadlines. It is
+// synchronous and uses no promises, so the simulator runs it unchanged.
+//
+// Invariants: every request completes exactly once; a write that may take effect never has the outcome
+// `none`; a write never gets a new stamp while a copy with the old one can take effect. Source: Raft
+// dissertation §6.2 (finding the leader) and §6.3 (linearizable semantics by sessions).
 
 import { assertNever, defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -44,9 +45,9 @@ export interface EngineOptions extends Addresses {
 }
 
 export class ClientEngine implements ConnectionEvents, RequestOwner {
-  /** Where the network's calls go. */
+  /** Receives the network's events. */
   readonly handler: ClientNetworkHandler;
-  /** Hears what becomes of connections, each event in a turn of its own; nothing after `close`. */
+  /** Receives connection events in a later tick; never called after `close`. */
   report: ((event: ClientEvent) => void) | undefined = undefined;
   private readonly context: EngineContext;
   private readonly connections: Connections;
@@ -58,15 +59,15 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private readonly deadlines: TimerQueue<PendingRequest>;
   private pendingBytes = 0;
   private readonly dispatcher: Dispatcher;
-  /** The last connection that was the leader's. */
+  /** The most recent leader connection. */
   private lastLeader: Connection | undefined;
-  /** The nodes that were told to be connected, and are. */
+  /** The nodes that were reported as connected and still are. */
   private readonly connected = new Map<Connection, ConnectedNode>();
-  /** What happened in this turn, to be told after it. */
+  /** Events of this tick, to be reported after it. */
   private readonly untold: ClientEvent[] = [];
   private phase: 'idle' | 'running' | 'closing' | 'closed' = 'idle';
   private readonly closeCallbacks: (() => void)[] = [];
-  /** Ends each pause that is under way. */
+  /** One function per pending pause, which ends it early. */
   private readonly pauses = new Set<() => void>();
 
   /** Throws INVALID_ARGUMENT for a limit out of its bounds. Nothing is dialed before `start`. */
@@ -116,7 +117,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return this.connections.nodes();
   }
 
-  /** What every address is doing, for messages to people. */
+  /** The state of every address, for error messages. */
   describe(): string {
     return this.connections.describe();
   }
@@ -126,17 +127,17 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return this.connections.reasons();
   }
 
-  /** Milliseconds of the engine's own clock: what all deadlines are counted in. */
+  /** The engine's monotonic clock, which all deadlines use. */
   nowMs(): number {
     return this.context.env.clock.nowMs();
   }
 
-  /** From which `elapsedMs` counts. */
+  /** A starting point for `elapsedMs`. */
   moment(): Moment {
     return momentOf(this.context.env.clock);
   }
 
-  /** What has passed since, also while this machine was suspended. */
+  /** The time elapsed since `since`, including time during which this machine was suspended. */
   elapsedMs(since: Moment): number {
     return msBetween(since, this.moment());
   }
@@ -151,12 +152,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     );
   }
 
-  /** An alarm of the engine's clock, not set yet. None goes off once the engine is closed. */
+  /** Creates an unset alarm on the engine's clock. Alarms do not fire after the engine is closed. */
   alarm(callback: () => void): Alarm {
     return new Alarm(this.context.alarms, callback);
   }
 
-  /** Calls back after a time drawn from `msMin` .. `msMax`, or when the engine is closed before. */
+  /** Calls back after a random time in `msMin` .. `msMax`, or earlier if the engine is closed. */
   pause(msMin: number, msMax: number, done: () => void): void {
     const end = (): void => {
       alarm.clear();
@@ -197,12 +198,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.context.env.timers.defer(callback);
   }
 
-  /** A watch has told the client of this revision. */
+  /** Records a revision that a watch has delivered. */
   sawRevision(revision: Revision): void {
     this.seen.saw(revision);
   }
 
-  /** A caller waits for something else than an answer, and will until `endWait`: for its turn. */
+  /** Marks that a caller waits for something other than a response, until `endWait`. */
   beginWait(): void {}
 
   endWait(): void {}
@@ -214,8 +215,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /**
-   * Takes a request; `done` is called exactly once and not before this returns, within `timeoutMs` (1 ..
-   * 2^31-1). The arguments have been checked: what is wrong with them is an answer of the node.
+   * Submits a request. `done` is called exactly once, after this returns and within `timeoutMs` (1 ..
+   * 2^31-1). The caller has validated the arguments; any remaining error comes from the node.
    */
   submit(request: EngineRequest, timeoutMs: number, done: EngineDone): void {
     this.submitCancellable(request, timeoutMs, done);
@@ -233,15 +234,14 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     return pending;
   }
 
-  /** A caller waits for an answer. What this returns is called in place of `done`. */
+  /** Marks that a caller waits for a response. The returned function is called instead of `done`. */
   protected beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
     return done;
   }
 
   /**
-   * Opens a stream on a node that is connected now. `reader` is not called before this returns; a stream that
-   * cannot be opened, or whose connection is lost, ends with an error: going on elsewhere is the reader's
-   * matter.
+   * Opens a stream on a connected node. `reader` is not called before this returns. A stream that cannot be
+   * opened, or loses its connection, ends with an error; resuming on another node is up to the reader.
    */
   openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
     const connection = this.closedError() ?? streamRefusal(request) ?? this.connections.forStream(request);
@@ -252,8 +252,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /**
-   * Ends the session, fails what waits with CLOSED, closes all connections. `done` is called when all is
-   * closed.
+   * Closes the session and all connections, and fails pending requests with CLOSED. Calls `done` when
+   * finished.
    */
   close(done: () => void): void {
     if (this.phase === 'closed') {
@@ -274,7 +274,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.context.env.timers.defer(() => this.finishClose());
       return;
     }
-    // Best effort: without it the session ends by itself, some time later.
+    // Best effort: otherwise the session expires later.
     const operation = { kind: 'closeSession' } as const;
     const { limits, env } = this.context;
     const farewell = createRequest(
@@ -337,7 +337,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     else this.turnAway(request, refusal);
   }
 
-  /** Apart from `accept`, where every call would pay for what the closure holds. */
+  /** Separate from `accept`, so that accepted requests do not pay for the closure's allocation. */
   private turnAway(request: PendingRequest, refusal: KvorumError): void {
     request.finish();
     this.context.env.timers.defer(() => request.done(refusal));
@@ -354,7 +354,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.dispatcher.schedule();
   }
 
-  // ---- what connections report
+  // ---- connection events
 
   get isLeaderMissing(): boolean {
     return this.connections.isLeaderMissing;
@@ -400,7 +400,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   onSuspect(connection: Connection): void {
     this.connections.suspected(connection);
     if (this.connections.isLeaderMissing) return;
-    // Nobody asked for this node, and the leader answers: they need not wait until it is given up.
+    // The caller did not choose this node and the leader is responsive, so move these reads without waiting
+    // for the timeout.
     this.sendElsewhere(connection.takeBack(({ readFrom }) => readFrom === 'leaderOrQuicker'));
     this.dispatcher.schedule();
   }
@@ -414,8 +415,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /**
-   * Copies of writes that were on the connection may still take effect: they stay counted, and are sent
-   * again.
+   * Writes that were in flight may still take effect, so their copies stay counted while they are retried.
    */
   onLost(connection: Connection, requests: readonly SentRequest[]): void {
     const message = connection.lastError?.message ?? 'connection lost';
@@ -434,7 +434,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.dispatcher.schedule();
   }
 
-  /** A node has denied this client: when nobody else can be asked, nothing that waits is waited for. */
+  /** Fails all pending requests if a node has denied this client and no other node is available. */
   private denied(): void {
     const { denial } = this.connections;
     if (denial === undefined) return;
@@ -462,7 +462,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.abandonedOpening.responded(answer.requestId, answer.kind !== 'error' || wasExecuted(answer));
   }
 
-  /** A new leader: what the old one has may never be answered there, and what was refused need not wait. */
+  /**
+   * Moves requests away from the old leader, which may never respond, and ends the back-off of rejected ones.
+   */
   private onLeaderChange(leader: Connection | undefined): void {
     this.tell({ name: 'leader', event: leader === undefined ? undefined : nodeOf(leader) });
     if (leader === undefined) return;
@@ -498,7 +500,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     });
   }
 
-  // ---- refusals
+  // ---- rejections
 
   private refused(connection: Connection, request: SentRequest, answer: ErrorAnswer): void {
     const { code } = answer;
@@ -507,7 +509,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (code === 'UNAVAILABLE') connection.reads.heard(request, true);
     const isSessionLost = request.isWrite && losesSession(answer);
     if (isSessionLost) {
-      // Refused as the first of its session: the session was drawn with a cluster time that is too old.
+      // The session's first write was rejected, so the session was created with a cluster time that is too
+      // old.
       if (request.session?.state === 'opening') connection.clusterTime.distrust();
       this.sessions.expired(request);
     }
@@ -515,7 +518,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     switch (verdict) {
       case 'newSession':
       case 'retry':
-        // The first time at once when there is somebody else to ask; otherwise not in a tight circle.
+        // Retry immediately the first time if another node is available; otherwise back off.
         if (request.refusals === 1 && this.mayAskAnother(request, connection)) {
           request.retry();
           this.enqueue(request);
@@ -569,7 +572,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private giveUp(request: PendingRequest, error: KvorumError): void {
     let end: StampEnd = 'dropped';
     if (request.state === 'sent') {
-      // The first write of a session is not cancelled even when its caller is gone: what follows needs the
+      // A session's first write is not cancelled even if its caller gave up, because later writes need the
       // session.
       const { session, connection, requestId } = request;
       const opens = session?.state === 'opening';

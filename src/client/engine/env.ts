@@ -1,7 +1,6 @@
-// What the client engine may know of the outside, as interfaces: the real ones are `web-socket-client` and
-// `connect`, the virtual ones belong to the simulator. No promise crosses this line, and the handler is never
-// called from inside a call to `ClientNetwork`. And what it tells of its connections, each event in a turn of
-// its own.
+// The engine's interfaces to its environment, and the connection events that it reports. `web-socket-client`
+// and `connect` provide the real implementations, the simulator the virtual ones. No promise crosses this
+// boundary, and the handler is never called from inside a call to `ClientNetwork`.
 
 import type { Clock, Entropy, LinkId, Timers } from '../../base/env.js';
 
@@ -9,29 +8,27 @@ export type { LinkId };
 
 /** Outbound connections of one client: message-oriented, ordered, and possibly gone at any moment. */
 export interface ClientNetwork {
-  /** As whom it comes to nodes: see `ClusterStatus`. */
+  /** The identity that the client presents to nodes: see `ClusterStatus`. */
   readonly principal?: string | undefined;
-  /**
-   * Begins to dial `host:port`. Ends in `onOpen` or `onClosed`; the number is not used again in this process.
-   */
+  /** Starts dialing `host:port`; `onOpen` or `onClosed` follows. The id is never reused in this process. */
   open(address: string): LinkId;
   /**
    * Sends one message; false when the link is gone, not open, or its buffer is full, and nothing was sent.
    */
   send(link: LinkId, message: Uint8Array): boolean;
-  /** Closes after what was sent has left; `onClosed` is not called for it. A link that is gone is fine. */
+  /** Closes after flushing, without calling `onClosed`. Ignores a link that is already gone. */
   close(link: LinkId, reason: string): void;
-  /** Bytes accepted by `send` that have not left yet. 0 for a link that is gone. */
+  /** Bytes accepted by `send` and not yet transmitted; 0 for a link that is gone. */
   bufferedBytes(link: LinkId): number;
 }
 
-/** What the engine hears from its sockets, one call after the other. */
+/** Socket events for the engine, delivered one at a time. */
 export interface ClientNetworkHandler {
   onOpen(link: LinkId): void;
   onMessage(link: LinkId, message: Uint8Array): void;
   /**
-   * The dial failed or the link broke. `reason` is for people: `ECONNREFUSED`, `closed by the node: …`.
-   * `isDenied`: the node lets this client in no more, and it has no other certificate to show.
+   * The dial failed or the link broke. `reason` is human-readable, such as `ECONNREFUSED`. `isDenied`: the
+   * node denies this client access, and the client has no other certificate to try.
    */
   onClosed(link: LinkId, reason: string, isDenied?: boolean): void;
 }
@@ -49,17 +46,17 @@ export interface ConnectedNode {
   readonly address: string;
 }
 
-/** What a client tells of its connections, for logs and gauges: calls find their way by themselves. */
+/** Connection events, for logs and metrics. Calls fail over automatically and need no handler. */
 export interface ClientEvents {
-  /** A node can be asked. */
+  /** A node is ready for requests. */
   readonly connected: ConnectedNode;
-  /** A node that was connected is not any more, `reason` says why; it is dialed again. */
+  /** The connection to a node was lost, for `reason`. The client reconnects. */
   readonly disconnected: ConnectedNode & { readonly reason: string };
-  /** Writes go to another node now; `undefined`: they wait until a leader is known and connected. */
+  /** The leader changed. `undefined`: writes wait until a leader is known and connected. */
   readonly leader: ConnectedNode | undefined;
 }
 
-/** One event, as the engine tells it. */
+/** One event, as the engine reports it. */
 export type ClientEvent = {
   readonly [Name in keyof ClientEvents]: { readonly name: Name; readonly event: ClientEvents[Name] };
 }[keyof ClientEvents];

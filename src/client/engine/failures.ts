@@ -1,19 +1,19 @@
-// The errors of requests that the client itself gives up: what the caller is told, and with which outcome.
-// `none` is said of a write only when no copy of it can take effect any more. Messages name the last cause,
-// because the code alone does not tell a stopped cluster from a wrong address.
+// Builds the errors for requests that the client itself abandons. A write gets the outcome `none` only if no
+// copy can still take effect. Messages name the last cause, because the code alone does not distinguish a
+// stopped cluster from a wrong address.
 
 import { KvorumError, type ErrorCode, type Outcome } from '../../base/errors.js';
 import type { PendingRequest } from './pending-request.js';
 
-/** What every address is doing. */
+/** The state of every address. */
 export interface DescribedConnections {
-  /** For messages to people. */
+  /** For error messages. */
   describe(): string;
   /** By address, for `details`. */
   reasons(): Record<string, string>;
 }
 
-/** The error of a call that nobody waits for any more. */
+/** The error for an abandoned call. */
 export function givenUp(
   request: PendingRequest,
   code: Extract<ErrorCode, 'ABORTED' | 'CLOSED' | 'UNAVAILABLE'>,
@@ -26,8 +26,8 @@ export function givenUp(
 }
 
 /**
- * The error of a call whose time is over: OVERLOADED when nodes refused it as more than they can do,
- * UNAVAILABLE when nobody could be asked or do it, TIMEOUT when the answer did not come in time.
+ * The error for a call past its deadline: OVERLOADED if nodes rejected it for load, UNAVAILABLE if no node
+ * was reachable or able to serve it, TIMEOUT if the response was late.
  */
 export function timedOut(
   request: PendingRequest,
@@ -53,7 +53,7 @@ export function timedOut(
   return new KvorumError('TIMEOUT', `no answer within ${timeoutMs} ms${tail}`, { outcome, details });
 }
 
-/** What the message of such an error ends with. */
+/** The message suffix for an outcome. */
 export function remark(outcome: Outcome): string {
   return outcome === 'unknown' ? '; it may have taken effect' : '';
 }

@@ -1,6 +1,5 @@
-// All numbers of the client in one place: unit, default and meaning of each. The store's own limits are
-// repeated here because the client does not import the state machine; a test holds them equal to `kvLimits`.
-// Every queue of the client has its bound here.
+// The client's limits, with units and defaults, including the bound of every queue. The store's limits are
+// repeated here because the client does not import the state machine; a test checks them against `kvLimits`.
 
 import { KvorumError } from '../../base/errors.js';
 import { timeoutMsMax } from '../../wire/limits.js';
@@ -9,54 +8,56 @@ import { timeoutMsMax } from '../../wire/limits.js';
 export const storeLimits = {
   keyBytesMax: 4_096,
   valueBytesMax: 1_048_576,
-  /** Keys of the ranges that a transaction can have read. */
+  /** Keys that a transaction may read through ranges. */
   transactionSinceMax: 10_000,
-  /** Compares and steps of one transaction, and the spans among them. */
+  /** Compares and steps in one transaction, and how many of them may be ranges. */
   transactionOperationsMax: 12_000,
   transactionRangesMax: 256,
-  /** Of a lease, in milliseconds. */
   leaseTtlMsMin: 1_000,
   leaseTtlMsMax: 30 * 24 * 3_600_000,
   leaseKeysMax: 10_000,
-  /** Leases that one write keeps. */
+  /** Leases that one write may renew. */
   keptLeasesMax: 1_000,
 } as const;
 
-/** Of a call that names no `timeoutMs`: long enough for an election on a busy machine. */
+/** The default `timeoutMs`: long enough for an election on a busy machine. */
 export const defaultCallTimeoutMs = 10_000;
 
 /**
- * Sequences of one session that may be ahead of what the client has acknowledged. Half of the server's
- * window, so that a command which carries an older acknowledgement than one before it is still inside.
+ * How far a session's sequences may run ahead of the client's acknowledgement. It is half the server's
+ * window, so a command with an older acknowledgement than its predecessor still fits.
  */
 export const sessionWindow = 2_048;
 
 /** Addresses the client dials at most: endpoints and members together. */
 export const addressesMax = 64;
 
-/** Streams open on one connection. More are refused with OVERLOADED. */
+/** Streams open on one connection. More are rejected with OVERLOADED. */
 export const streamsMax = 1_000;
 
-/** Updates of one client that wait for others of the same keys. More are refused with OVERLOADED. */
+/** Updates of one client queued after others on the same keys. More are rejected with OVERLOADED. */
 export const updatesWaitingMax = 10_000;
 
-/** Keys of which a client remembers whether others update them too, besides those it updates now. */
+/** Idle keys for which a client remembers whether updates were contended. */
 export const idleLinesMax = 1_000;
 
-/** Sessions that may have writes waiting besides the current one. */
+/** Replaced sessions that may still have pending writes. */
 export const retiredSessionsMax = 8;
 
 /** Times end in Ms and are milliseconds. Every field is an integer 1 .. 2^31-1. */
 export interface ClientLimits {
-  /** Requests waiting or under way. More are refused with OVERLOADED. Default 100,000. */
+  /** Queued or in-flight requests. More are rejected with OVERLOADED. Default 100,000. */
   readonly requestsMax: number;
-  /** Bytes of keys and values of these requests. More are refused with OVERLOADED. Default 268,435,456. */
+  /** Bytes of keys and values in those requests. More are rejected with OVERLOADED. Default 268,435,456. */
   readonly requestBytesMax: number;
   /** From the start of a dial to the node's hello. Default 3,000. */
   readonly dialTimeoutMs: number;
-  /** A connection on which requests wait and which is silent for this long is pinged … Default 2,000. */
+  /** A connection with outstanding requests is pinged after this much silence. Default 2,000. */
   readonly pingAfterMs: number;
-  /** … and closed when it stays silent for this long after; its requests move on. Default 2,000. */
+  /**
+   * A connection that stays silent this long after a ping is closed, and its requests are retried. Default
+   * 2,000.
+   */
   readonly pongTimeoutMs: number;
   /** An idle connection is pinged this often. Default 15,000. */
   readonly idlePingMs: number;
@@ -64,20 +65,20 @@ export interface ClientLimits {
   readonly reconnectMsMin: number;
   /** Longest such back-off, full jitter between the two. At least `reconnectMsMin`. Default 1,000. */
   readonly reconnectMsMax: number;
-  /** Shortest back-off before a refused request is sent again; it grows with each refusal. Default 5. */
+  /** Shortest back-off before a rejected request is retried; it grows with each rejection. Default 5. */
   readonly retryMsMin: number;
   /** Longest such back-off, full jitter between the two. At least `retryMsMin`. Default 500. */
   readonly retryMsMax: number;
   /**
-   * A session without an answered write for this long is replaced. Keep it well below the 60 s after which
-   * it expires. Default 45,000.
+   * A session without a write response for this long is replaced. Keep it well below the 60 s after which it
+   * expires. Default 45,000.
    */
   readonly sessionIdleMs: number;
   /** A cluster time learned longer ago than this is not used for a new session. Default 20,000. */
   readonly sessionTimeAgeMs: number;
   /**
-   * Linearizable reads outstanding on the leader's connection, or on that of a follower which is asked first,
-   * before further ones go to all nodes. Default 64.
+   * Linearizable reads outstanding on the preferred node (the leader or a faster follower) before further
+   * ones are spread over all nodes. Default 64.
    */
   readonly leaderReadsMax: number;
   /** Requests outstanding on one connection; more wait in the client. Default 4,096. */
@@ -85,14 +86,11 @@ export interface ClientLimits {
   /** Bytes in the socket's buffer of one connection; more wait in the client. Default 8,388,608. */
   readonly connectionBufferBytesMax: number;
   /**
-   * A node that said NOT_LEADER is not asked as leader again for this long, unless it says that it leads.
-   * Default 200.
+   * A node that returned NOT_LEADER is not treated as leader for this long, unless it announces that it
+   * leads. Default 200.
    */
   readonly leaderDenialMs: number;
-  /**
-   * A node that is behind, or hears no leader, is asked last for what is newest for this long. Default
-   * 5,000.
-   */
+  /** A lagging or leaderless node is the last choice for up-to-date reads for this long. Default 5,000. */
   readonly readDenialMs: number;
   /**
    * Without a leader of the highest known term for this long, one of a lower term is tried. Default 1,000.
@@ -125,8 +123,8 @@ export const defaultClientLimits: ClientLimits = {
 };
 
 /**
- * The defaults with `overrides` on top, of which what is `undefined` counts as not given. Throws
- * INVALID_ARGUMENT naming the field that is wrong.
+ * Applies `overrides` to the defaults, ignoring `undefined` values. Throws INVALID_ARGUMENT naming the
+ * invalid field.
  */
 export function resolveLimits(overrides: Partial<ClientLimits> = {}): ClientLimits {
   if (overrides === null || typeof overrides !== 'object' || Array.isArray(overrides)) {

@@ -1,28 +1,28 @@
-// Whether the node at the other end of a connection is alive: one that is connected but dead answers no ping.
-// Silence counts from when something was waited for. A client that was held up itself must not blame the
-// node: what the node sent meanwhile has not been read yet.
+// Detects dead connections with pings, and detects that this machine was suspended. Silence counts from when
+// the client began to wait. A client that stalled itself must not blame the node, because it has not yet read
+// what the node sent meanwhile.
 
 import type { Clock, Millis } from '../../base/env.js';
 import type { EngineContext } from './context.js';
 import { Alarm } from './timer-queue.js';
 
 export interface LivenessOwner {
-  /** An answer of the node is waited for. */
+  /** A response is outstanding. */
   readonly isWaiting: boolean;
-  /** The node may have something to say at any time, and would be missed. */
+  /** The client depends on unsolicited messages from the node. */
   readonly isListening: boolean;
   ping(nowMs: number): void;
-  /** It has not answered the ping. */
+  /** The node did not respond to the ping. */
   silent(silentMs: number): void;
 }
 
 export class Liveness {
-  /** Silent although it was pinged while an answer was waited for. */
+  /** The node has stayed silent despite a ping while a response was outstanding. */
   isSuspect = false;
   private readonly context: EngineContext;
   private readonly owner: LivenessOwner;
   private receivedAtMs = 0;
-  /** Since when something is waited for. */
+  /** When the current wait began. */
   private waitingSinceMs = 0;
   private pingedAtMs: number | undefined = undefined;
   private readonly checkAlarm: Alarm;
@@ -53,20 +53,21 @@ export class Liveness {
     return this.receivedAtMs > sinceMs;
   }
 
-  /** The time from ping to pong, of a pong that is heard now. */
+  /** The round-trip time for a pong received now. */
   roundTripMs(nowMs: number): number | undefined {
     return this.pingedAtMs === undefined ? undefined : nowMs - this.pingedAtMs;
   }
 
-  /** Nothing was waited for, now something is. */
+  /** Marks the start of a wait on an idle connection. */
   waits(nowMs: number): void {
-    // Who gave up before without having heard anything waited as well: a dead node shows no later for that.
+    // An earlier wait that was abandoned in silence still counts, so short timeouts do not delay the
+    // detection of a dead node.
     if (this.receivedAtMs >= this.waitingSinceMs) this.waitingSinceMs = nowMs;
     const pingAtMs = Math.max(nowMs, this.waitingSinceMs + this.context.limits.pingAfterMs);
     if (this.pingedAtMs === undefined) this.checkAlarm.set(pingAtMs);
   }
 
-  /** Pings now rather than when it is time. */
+  /** Pings immediately, unless a ping is pending. */
   doubt(nowMs: number): void {
     if (this.pingedAtMs === undefined) this.ping(nowMs);
   }
@@ -74,7 +75,7 @@ export class Liveness {
   private check(nowMs: number, dueMs: number): void {
     const { pingAfterMs, pongTimeoutMs, idlePingMs } = this.context.limits;
     if (nowMs - dueMs > pongTimeoutMs / 2) {
-      // This process was held up.
+      // This process was stalled.
       this.checkAlarm.set(nowMs + pongTimeoutMs / 4);
       return;
     }
@@ -101,13 +102,16 @@ export class Liveness {
   }
 }
 
-/** Less is a clock that is corrected. Well below what a session has left when it is replaced. */
+/**
+ * Smaller jumps are treated as clock corrections. This is well below the lifetime that a session has left
+ * when it is replaced.
+ */
 const unseenMsMin = 5_000;
 
 /**
- * Notices that this machine was suspended: the monotonic clock stands still meanwhile, so that a session that
- * has expired and a connection that is gone look fresh. The wall clock goes on. One that was set forward
- * looks the same, and costs new connections and a new session, which disturbs nothing.
+ * Detects that this machine was suspended. The monotonic clock stops meanwhile, so expired sessions and dead
+ * connections look fresh, but the wall clock keeps running. Setting the wall clock forward looks the same,
+ * and harmlessly costs new connections and a new session.
  */
 export class Suspension {
   private readonly clock: Clock;
@@ -132,8 +136,8 @@ export class Suspension {
   }
 }
 
-// Time that must not be taken for less than it was: whichever clock has advanced further counts. A wall clock
-// that was set forward makes it look longer, which is safe for all that ends by it.
+// Elapsed time that is never underestimated: the clock that advanced further counts. Setting the wall clock
+// forward overestimates it, which is safe for expiry.
 
 /** A moment by both clocks of this machine. */
 export interface Moment {

@@ -1,7 +1,7 @@
-// What one connection is about to send: frames gathered during a tick, packed into messages near the target
-// size. A request belongs to the next message until that has left or is refused by the link; a request that
-// was completed meanwhile is left out, because its caller was told that nothing of it is on its way. Frames
-// without a request are kept until they can leave. Bounded by the requests of a connection.
+// The send buffer of one connection: collects frames during a tick and packs them into messages near the
+// target size. A request that completes before it is sent is dropped, because its caller was promised that
+// nothing is in flight. Frames without a request stay until they can be sent. Bounded by the connection's
+// request limit.
 
 import { encodeOutgoingFrames, type OutgoingFrame } from '../../wire/clients/request-codec.js';
 import { wireLimits } from '../../wire/limits.js';
@@ -10,19 +10,19 @@ import type { PendingRequest, SentRequest } from './pending-request.js';
 /** Values in a frame at most, itself included; see `wireLimits.elementsMax`. */
 const frameValuesMax = 16;
 const framesPerMessageMax = Math.floor(wireLimits.elementsMax / frameValuesMax) - 1;
-/** What a frame takes besides keys and values. */
+/** The size of a frame apart from keys and values. */
 const frameOverheadBytes = 128;
 
 export interface OutboxEnds {
-  /** False: nothing was taken. */
+  /** Returns false if the link rejected the message. */
   send(message: Uint8Array): boolean;
-  /** The request's message was taken. */
+  /** The link accepted the request's message. */
   left(request: SentRequest, nowMs: number): void;
 }
 
 export class Outbox {
   private readonly ends: OutboxEnds;
-  // Three columns of one table.
+  // Parallel arrays, with one element per frame.
   private frames: OutgoingFrame[] = [];
   private requests: (PendingRequest | undefined)[] = [];
   private sizes: number[] = [];
@@ -40,7 +40,7 @@ export class Outbox {
     return this.totalBytes;
   }
 
-  /** `bytes`: of keys and values. `request`: the one that the frame stands for. */
+  /** `bytes` counts keys and values. `request` is the request that the frame carries, if any. */
   add(frame: OutgoingFrame, request: PendingRequest | undefined, bytes: number): void {
     const size = bytes + frameOverheadBytes;
     this.frames.push(frame);
@@ -49,7 +49,7 @@ export class Outbox {
     this.totalBytes += size;
   }
 
-  /** Sends everything. False: the link takes no more; what waits then is still here. */
+  /** Sends all frames. Returns false if the link rejects a message; unsent frames stay buffered. */
   flush(nowMs: number): boolean {
     if (this.frames.length === 0) return true;
     this.retain(isWanted);
@@ -78,7 +78,7 @@ export class Outbox {
     return true;
   }
 
-  /** The requests that have not left, each taken out. */
+  /** Removes and returns the unsent requests. */
   takeRequests(): SentRequest[] {
     const taken: SentRequest[] = [];
     for (const request of this.requests) if (request?.state === 'sent') taken.push(request);

@@ -1,13 +1,11 @@
-// One request of a caller on its way through the engine: where it is, what is known about its copies on the
-// wire, and when its time is over. Four states:
-//   queued   waits for a session or a connection
-//   delayed  backs off after a refusal
-//   sent     belongs to a connection, which has it in its next message or has sent it
-//   done     completed, exactly once
-// Readers see a union of the four; below it is one record with a tag, and every change is a method here that
-// asserts where it may come from. The copies decide between the outcomes `none` and `unknown`: their number
-// must never be lower than that of the copies that may still take effect, so it is counted here and nowhere
-// else. It sends nothing and decides nothing about being sent again.
+// The state of one request in the engine: where it is, which of its copies may take effect, and its deadline.
+//
+// A request is `queued` (waiting for a session or connection), `delayed` (backing off after a rejection),
+// `sent` (buffered or transmitted by a connection) or `done` (completed exactly once). Callers see a union of
+// the four. The implementation is one tagged record, and each transition asserts its source state.
+//
+// The count of open copies decides between the outcomes `none` and `unknown`. It must never be below the
+// number of copies that may still take effect, so only this file updates it.
 
 import { assert } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
@@ -25,40 +23,40 @@ import type { Session } from './session.js';
 import { Alarm, type Timed, type TimerQueue } from './timer-queue.js';
 import { losesSession, rejectsEveryCopy } from './verdict.js';
 
-/** What went wrong with the last try. */
+/** Why the last attempt failed. */
 export interface Cause {
   readonly code: string;
   readonly message: string;
 }
 
-/** A connection, as far as its requests know it. */
+/** The part of a connection that requests use. */
 export interface RequestCarrier {
   readonly address: string;
-  /** The request is not waited for any more; the node is told unless `quietly`. */
+  /** Stops waiting for the request, and sends a cancel to the node unless `quietly`. */
   forget(request: SentRequest, quietly: boolean): void;
 }
 
-/** What a request tells its engine. */
+/** Callbacks from a request to its engine. */
 export interface RequestOwner {
   onDeadline(request: PendingRequest): void;
   onCancel(request: PendingRequest, cause: unknown): void;
-  /** It has backed off for as long as it should; it is still `delayed`. */
+  /** The back-off has ended; the request is still `delayed`. */
   onRetry(request: PendingRequest): void;
 }
 
-/** What every request has, and all that can happen to one. */
+/** The fields and transitions common to all states. */
 export interface RequestFacts extends Timed {
   readonly request: EngineRequest;
   readonly lane: Lane;
-  /** Owned by the queue in which it waits: its number there. */
+  /** The request's position in its queue, set by that queue. */
   ticket: number;
   readonly isWrite: boolean;
   readonly readFrom: ReadFrom;
-  /** Nobody but the leader can answer it. */
+  /** Only the leader can serve it. */
   readonly needsLeader: boolean;
-  /** A read for which the node must have come as far as the cluster. */
+  /** A read for which the node must be up to date with the cluster. */
   readonly readsNewest: boolean;
-  /** … or at least as far as the client knows. */
+  /** A read for which the node must have reached at least the revision that the client knows. */
   readonly readsRecent: boolean;
   /** Counted against `requestBytesMax`; an estimate of the frame's size without its fixed part. */
   readonly bytes: number;
@@ -66,45 +64,44 @@ export interface RequestFacts extends Timed {
   readonly done: EngineDone;
   readonly submittedAtMs: number;
   readonly timeoutMs: number;
-  /** For writes. Set together with `sequence`; all tries carry the same stamp. */
+  /** For writes. Set together with `sequence`; all attempts carry the same stamp. */
   readonly session: Session | undefined;
   readonly sequence: number;
-  /** Refusals in a row; decides the back-off. */
+  /** Consecutive rejections; determines the back-off. */
   readonly refusals: number;
   readonly cause: Cause | undefined;
-  /** A node that just refused this read; another one is asked first. */
+  /** The node that just rejected this read; other nodes are preferred. */
   readonly avoid: RequestCarrier | undefined;
   /**
-   * Copies were sent of which it is not known that they had no effect and never will. Never of what changes
-   * nothing.
+   * Whether a sent copy may have taken effect or still may. Always false for requests that change nothing.
    */
   readonly mayHaveEffect: boolean;
   /** `none` only when no copy can take effect. */
   readonly outcome: Outcome;
-  /** The outcome if the request ends with this answer. */
+  /** The outcome if the request fails with this code. */
   outcomeOf(code: string): Outcome;
-  /** The frame of a try that begins now. */
+  /** The frame for an attempt that starts now. */
   frame(requestId: number, nowMs: number): RequestFrame;
 
-  /** Queued, without a stamp: gets one. */
+  /** Assigns a stamp to a queued write that has none. */
   stamp(session: Session, sequence: number): void;
-  /** Queued, and no copy may take effect: gives its stamp back. */
+  /** Removes the stamp of a queued write of which no copy can take effect. */
   unstamp(): void;
   /** queued -> sent: the connection takes it into its next message. */
   send(connection: RequestCarrier, requestId: number): void;
-  /** Sent: the message with it has left, and from now on it may take effect. */
+  /** Records that the request was transmitted, and may take effect from now on. */
   left(nowMs: number): void;
-  /** sent -> queued: the message with it could not leave. */
+  /** sent -> queued: its message could not be transmitted. */
   unsent(): void;
   /** sent -> queued: its connection is lost. The copy may still take effect. */
   lost(cause: Cause): void;
-  /** sent -> queued: another node is asked instead. The copy may still take effect. */
+  /** sent -> queued: it moves to another node. The copy may still take effect. */
   takenBack(): void;
-  /** Sent: the node has refused it. What comes of that is another call. */
+  /** Records the node's rejection. A separate call makes the transition. */
   refused(connection: RequestCarrier, answer: ErrorAnswer): void;
-  /** sent -> queued, after a refusal. */
+  /** sent -> queued, after a rejection. */
   retry(): void;
-  /** sent -> delayed, after a refusal: `onRetry` at that time. */
+  /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`. */
   delay(alarms: TimerQueue, untilMs: number): void;
   /** delayed -> queued. */
   wake(): void;
@@ -126,11 +123,11 @@ export interface DelayedRequest extends RequestFacts {
 export interface SentRequest extends RequestFacts {
   readonly state: 'sent';
   readonly connection: RequestCarrier;
-  /** Its number there; every try has its own. */
+  /** Each attempt has its own id. */
   readonly requestId: number;
   /** False while it is only in the connection's next message. */
   readonly hasLeft: boolean;
-  /** When it left; of the try before until then. */
+  /** When it was transmitted; until then, the time of the previous attempt. */
   readonly sentAtMs: number;
 }
 
@@ -152,8 +149,9 @@ export function createRequest(
 }
 
 /**
- * Whether the refused copy can take effect no more. Where its session was refused, or its sequence, the state
- * machine has judged the copy and not executed it, whatever the node says of the write as a whole.
+ * Whether the rejected copy can no longer take effect. If its session or sequence was rejected, the state
+ * machine has processed this copy without executing it, whatever outcome the node reports for the write as a
+ * whole.
  */
 function isDead(answer: ErrorAnswer): boolean {
   return answer.outcome === 'none' || answer.code === 'STALE' || losesSession(answer);
@@ -184,7 +182,7 @@ class RequestRecord implements RequestFacts {
   refusals = 0;
   cause: Cause | undefined = undefined;
   avoid: RequestCarrier | undefined = undefined;
-  /** The try that is under way was refused: it is over. */
+  /** The current attempt was rejected. */
   private isRefused = false;
   private copiesOpen = 0;
   private retryAlarm: Alarm | undefined = undefined;
@@ -228,13 +226,13 @@ class RequestRecord implements RequestFacts {
     return this.copiesOpen > 0 ? 'unknown' : 'none';
   }
 
-  /** STALE for a write whose caller waits cannot be explained: `unknown`. */
+  /** STALE should be impossible for a write whose caller still waits, so its outcome is `unknown`. */
   outcomeOf(code: string): Outcome {
     return this.isWrite && code === 'STALE' ? 'unknown' : this.outcome;
   }
 
   frame(requestId: number, nowMs: number): RequestFrame {
-    // What is left of the caller's time, for the node.
+    // The node gets the caller's remaining time.
     const timeoutMs = Math.max(1, Math.ceil(this.atMs - nowMs));
     return this.rule.frame(this.request, requestId, timeoutMs, this.session?.stamp(this.sequence));
   }

@@ -1,7 +1,6 @@
-// Whether a node can be asked for what is newest, or as new as the client knows. One that is being supplied,
-// or that hears no leader, refuses such reads only after a while: for some time after that others are asked
-// first. What may be older it can answer all the same. And how long such reads take at each node, which
-// decides who is asked first.
+// Read routing: tracks which nodes are up to date and how fast they serve reads, and picks the preferred
+// node. A node that is catching up or has no leader rejects up-to-date reads only after a delay, so others
+// are preferred for a while afterwards. It can still serve stale reads.
 
 import type { Revision } from '../../kv/commands.js';
 import type { EngineContext } from './context.js';
@@ -9,11 +8,11 @@ import type { PendingRequest, SentRequest } from './pending-request.js';
 import type { EngineRequest, EngineResult } from './requests.js';
 
 export class ReadStanding {
-  /** How many of the reads for the nearest node this one got lately. */
+  /** How many `nearest` reads this node received recently. */
   share = 0;
   /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
   readMs = 0;
-  /** How many gets went into that, since the node was connected or tried last. */
+  /** Samples in that average since the node connected or its last trial began. */
   samples = 0;
   triedAtMs = -Infinity;
   sampledAtMs = -Infinity;
@@ -24,20 +23,23 @@ export class ReadStanding {
     this.context = context;
   }
 
-  /** The node has another process, or is connected anew. */
+  /** Resets the statistics after a reconnect. */
   reset(): void {
     this.isBehindUntilMs = -Infinity;
     this.readMs = 0;
     this.samples = 0;
   }
 
-  /** The node is tried: the next sample takes the place of what is known, which is old. */
+  /** Starts a trial: the next sample replaces the outdated average. */
   beginTrial(nowMs: number): void {
     this.triedAtMs = nowMs;
     this.samples = 0;
   }
 
-  /** A get was answered. One for each round trip is a sample: those of one message say the same. */
+  /**
+   * Records the latency of a get. Takes one sample per round trip, because gets in one message take the same
+   * time.
+   */
   measure(request: SentRequest, nowMs: number): void {
     if (request.sentAtMs < this.sampledAtMs || !isMeasured(request)) return;
     const tookMs = nowMs - request.sentAtMs;
@@ -45,11 +47,11 @@ export class ReadStanding {
     this.sampledAtMs = nowMs;
   }
 
-  /** The node has answered the request, or refused it as one that it cannot do now. */
+  /** Records that the node served the request, or rejected it as temporarily unavailable. */
   heard(request: PendingRequest, isRefused: boolean): void {
     const { env, limits } = this.context;
     if (isRefused && request.readsRecent) this.isBehindUntilMs = env.clock.nowMs() + limits.readDenialMs;
-    // That it had what one client knew says nothing of what others need.
+    // Only a linearizable read proves that the node has caught up; reaching one `minRevision` does not.
     else if (request.readsNewest) this.isBehindUntilMs = -Infinity;
   }
 
@@ -58,14 +60,17 @@ export class ReadStanding {
   }
 }
 
-/** Whether its time is that of the way: a range takes as long as it is, and a revision may be waited for. */
+/**
+ * Whether the request's duration reflects only the route. A range's depends on its size, and `minRevision`
+ * may wait.
+ */
 function isMeasured({ request, readsNewest }: PendingRequest): boolean {
   return readsNewest && request.kind === 'get' && request.minRevision === 0;
 }
 
 /**
- * Nodes whose latencies differ by less, or by less than this factor, are as near as each other: latencies are
- * measured seldom, and of a client that has just started they say little.
+ * Latencies that differ by less than this time or this factor count as equal: they are sampled rarely, and
+ * are unreliable just after the client starts.
  */
 const nearMs = 10;
 const nearFactor = 2;
@@ -74,20 +79,28 @@ export function isFurther(latencyMs: number, thanMs: number): boolean {
   return latencyMs > thanMs * nearFactor && latencyMs > thanMs + nearMs;
 }
 
-/** Gets and time from one trial to the next, at least: too few are tries to show in the 99th percentile. */
+/**
+ * The minimum gets and time between trials, so that trial reads are too rare to affect the 99th percentile.
+ */
 const trialGetsMin = 256;
 const trialMsMin = 5_000;
-/** Tries of a follower, one after the other; the first that is not quick ends them. */
+/** Consecutive trial reads on a follower; the first slow one ends the trial. */
 const triesMax = 3;
-/** A follower is asked first once it takes less than this share of the time, and saves so much … */
+/**
+ * A follower becomes preferred when it takes less than this fraction of the time and saves at least
+ * `savedMsMin`.
+ */
 const enterShare = 0.7;
 const savedMsMin = 5;
-/** … and until it takes this share of the leader's. */
+/** It stops being preferred when it takes this fraction of the leader's time. */
 const leaveShare = 0.9;
-/** … or no get has shown that for so long: ranges alone would stay with it however slow it became. */
+/**
+ * It also stops after this long without a sample; otherwise a workload of only ranges would stay on it
+ * however slow it became.
+ */
 const sampleMsMax = 60_000;
 
-/** A connection, as far as `ReadRoute` knows it. */
+/** The part of a connection that `ReadRoute` uses. */
 export interface ReadCandidate {
   readonly state: string;
   readonly isSuspect: boolean;
@@ -98,14 +111,14 @@ export interface ReadCandidate {
 }
 
 /**
- * Who is asked first for a linearizable read that may go anywhere. A follower has to ask the leader in turn,
- * which costs the cluster more and is quicker only where the client's own way to the leader is the worse one.
- * Pings cannot tell that, so now and then there is a trial: a node whose pings leave it a chance is pinged
- * again, and when it has answered gets a real read.
+ * Picks the preferred node for linearizable reads that may go to any node. A follower must consult the
+ * leader, which costs the cluster more and is faster only if the client's own route to the leader is worse.
+ * Pings cannot show that, so there are occasional trials: a node with a promising ping time is pinged again
+ * and, once it responds, gets a real read.
  */
 export class ReadRoute<Node extends ReadCandidate> {
   private readonly nodes: ReadonlyMap<string, Node>;
-  /** Asked in place of the leader. */
+  /** The follower that is preferred over the leader, if any. */
   private follower: Node | undefined = undefined;
   private onTrial: Node | undefined = undefined;
   /** Reads that the node on trial was given. */
@@ -117,7 +130,7 @@ export class ReadRoute<Node extends ReadCandidate> {
     this.nodes = nodes;
   }
 
-  /** Another node leads, or none: what was compared holds no more. */
+  /** Discards the comparisons after a leader change. */
   reset(): void {
     this.follower = undefined;
     this.onTrial = undefined;
@@ -139,7 +152,7 @@ export class ReadRoute<Node extends ReadCandidate> {
     return this.goOnWithTrial(request, usual, leader, nowMs) ?? usual;
   }
 
-  /** With the node that has waited longest for one. A trial that has come to nothing so far is over. */
+  /** Starts a trial of the node that has waited longest for one, ending any undecided trial. */
   private beginTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): void {
     this.getsSinceTrial = 0;
     this.trialAtMs = nowMs;
@@ -156,11 +169,11 @@ export class ReadRoute<Node extends ReadCandidate> {
     if (next === undefined) return;
     next.reads.beginTrial(nowMs);
     next.doubt(nowMs);
-    // A connection that is in use is not pinged by itself, and its latency may be that of the handshake.
+    // A busy connection is never pinged, so its latency may still be that of the handshake.
     leader.doubt(nowMs);
   }
 
-  /** The node on trial, if this read is one for it. */
+  /** Returns the node on trial if this read should go to it. */
   private goOnWithTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): Node | undefined {
     const node = this.onTrial;
     if (node === undefined || !node.hasHeardSince(this.trialAtMs) || !isFit(node, request, nowMs))
@@ -171,7 +184,7 @@ export class ReadRoute<Node extends ReadCandidate> {
       return leader;
     }
     const { readMs, samples } = node.reads;
-    // A leader that is near and slow is busy, and the follower would have to wait for it as well.
+    // A leader that is near but slow is busy, and the follower would have to wait for it too.
     if (samples < this.tries || !isFurther(leader.latencyMs, node.latencyMs)) return undefined;
     const usualMs = usual.reads.readMs;
     if (samples > 0 && (readMs >= enterShare * usualMs || readMs > usualMs - savedMsMin)) {
@@ -191,9 +204,9 @@ function isFit(node: ReadCandidate, request: PendingRequest, nowMs: number): boo
 }
 
 /**
- * The newest revision that this client was told of, by any answer or watch: its weaker reads show no less,
- * whoever answers them and whoever leads ("read your writes" and "monotonic reads"; D. Terry et al., 1994). A
- * node that has not come so far makes the client ask another one.
+ * The newest revision that this client has seen in any response or watch. Weaker reads never return an older
+ * one, on any node and under any leader ("read your writes" and "monotonic reads"; D. Terry et al., 1994). If
+ * a node has not reached it, the client retries on another.
  */
 export class SeenRevision {
   private newest: Revision = 0;
@@ -210,10 +223,7 @@ export class SeenRevision {
     if (revision > this.newest) this.newest = revision;
   }
 
-  /**
-   * The request as it is sent. What is read as of a revision is the same for ever, and a linearizable read
-   * shows no less by itself.
-   */
+  /** Adds `minRevision` to a request. Reads at a fixed revision and linearizable reads do not need it. */
   bounding(request: EngineRequest): EngineRequest {
     if (!('minRevision' in request) || request.consistency.kind === 'linearizable') return request;
     if (request.revision > 0 || request.minRevision >= this.newest) return request;

@@ -1,11 +1,11 @@
-// Requests that are not on a connection, in the order in which they came, by what they wait for. A request is
-// in at most one of them; all together are bounded by `requestsMax`.
+// FIFO queues of the requests that are not on a connection, one queue per resource they wait for. A request
+// is in at most one, and `requestsMax` bounds the total.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import type { PendingRequest } from './pending-request.js';
 
-/** First in, first out; a request that is given up leaves from the middle. */
+/** A FIFO queue that also supports removing a cancelled request from the middle. */
 export class RequestQueue extends AscendingMap<PendingRequest> {
   private lastTicket = 0;
 
@@ -14,7 +14,7 @@ export class RequestQueue extends AscendingMap<PendingRequest> {
     this.set(request.ticket, request);
   }
 
-  /** One that is not here is fine. */
+  /** Ignores a request that is not in this queue. */
   remove(request: PendingRequest): void {
     if (this.get(request.ticket) === request) this.delete(request.ticket);
   }
@@ -28,10 +28,10 @@ export class RequestQueues {
   readonly leaderReads = new RequestQueue();
   readonly reads = new RequestQueue();
   readonly statuses = new RequestQueue();
-  /** Back off. */
+  /** Requests that are backing off. */
   readonly delayed = new Set<PendingRequest>();
 
-  /** Whether nothing waits to be sent; what backs off does not count. */
+  /** Whether nothing is ready to send. Requests that are backing off do not count. */
   get isEmpty(): boolean {
     return (
       this.resends.size + this.writes.size + this.leaderReads.size + this.reads.size + this.statuses.size ===

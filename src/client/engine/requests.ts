@@ -1,6 +1,5 @@
-// What can be asked of a cluster, and for each kind of request and of operation all that the engine has to
-// know of it: two registries, complete by their types, so that a new kind does not compile before every
-// question here is answered for it. Must hold no state and make no decision about a single try.
+// The engine's request types, and two stateless tables that describe each kind of request and operation.
+// Their types require an entry for every kind, so a new kind does not compile until it is described here.
 
 import type { ByteString } from '../../base/bytes.js';
 import { defined } from '../../base/assert.js';
@@ -37,9 +36,9 @@ import type {
 } from '../../wire/clients/answers.js';
 
 /**
- * `leader`: the leader's connection unless it is busy or missing; `nearest`: the connected node that answers
- * fastest; `leaderOnly`: nobody but the leader; `leaderOrQuicker`: as `leader`, but a linearizable read
- * goes to a follower that was measured to be clearly quicker.
+ * `leader`: the leader, unless it is busy or missing. `nearest`: the connected node with the lowest latency.
+ * `leaderOnly`: only the leader. `leaderOrQuicker`: like `leader`, but linearizable reads go to a follower
+ * that is measurably faster.
  */
 export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'leaderOrQuicker';
 
@@ -57,7 +56,7 @@ export interface EngineWrite {
   readonly guard?: Guard;
 }
 
-/** Answered with what its steps gave. */
+/** A transaction, whose response has the results of its steps. */
 export interface EngineTransaction {
   readonly kind: 'transaction';
   /** As `EngineWrite.operation`. */
@@ -65,7 +64,7 @@ export interface EngineTransaction {
   readonly guard?: Guard;
 }
 
-/** A transaction that writes nothing, whichever way it takes. */
+/** A transaction that writes nothing in either branch. */
 export interface EngineReadTransaction extends Read {
   readonly kind: 'readTransaction';
   readonly operation: TransactionOperation;
@@ -92,14 +91,14 @@ export interface EngineCount extends Read {
   readonly end: ByteString | undefined;
 }
 
-/** One page of what became of a key through `revision`, the newest change first. */
+/** One page of a key's history up to `revision`, newest change first. */
 export interface EngineKeyHistory extends Read {
   readonly kind: 'history';
   readonly key: ByteString;
   readonly limit: number;
 }
 
-/** One page of what happened to keys behind a place and through `revision`, in order. */
+/** One page of the changes after a position and up to `revision`, in order. */
 export interface EngineChanges extends Read {
   readonly kind: 'changes';
   readonly start: ByteString;
@@ -114,14 +113,14 @@ export interface EngineRevisionAt extends Read {
   readonly wallTimeMs: number;
 }
 
-/** One page of leases behind an id. */
+/** One page of leases after an id. */
 export interface EngineLeases extends Read {
   readonly kind: 'leases';
   readonly after: LeaseId;
   readonly limit: number;
 }
 
-/** One page of the keys of a lease behind a key. */
+/** One page of a lease's keys after a key. */
 export interface EngineLeaseKeys extends Read {
   readonly kind: 'leaseKeys';
   readonly leaseId: LeaseId;
@@ -129,21 +128,21 @@ export interface EngineLeaseKeys extends Read {
   readonly limit: number;
 }
 
-/** The view of one node; without `endpoint` of the leader, or of any node. */
+/** The status of one node; without `endpoint`, of the leader or else any node. */
 export interface EngineStatus {
   readonly kind: 'status';
   /** host:port of an endpoint or of a member. */
   readonly endpoint?: string;
 }
 
-/** To the node at `endpoint`, which must lead: bring the cluster to this format level. */
+/** Upgrades the cluster to this format level. The node at `endpoint` must be the leader. */
 export interface EngineRaiseFormat {
   readonly kind: 'raiseFormat';
   readonly level: number;
   readonly endpoint: string;
 }
 
-/** Who the members are, as the leader sees them. */
+/** The member list, as the leader sees it. */
 export interface EngineMembers {
   readonly kind: 'members';
 }
@@ -176,7 +175,7 @@ export type EngineRequest =
 
 export type RequestKind = EngineRequest['kind'];
 
-/** The answer to each kind of request, as it came. A conflict is a result: `written`, with that code. */
+/** The response type of each request kind. A conflict is a result, not an error: `written` with that code. */
 export interface EngineAnswers extends Record<RequestKind, { readonly kind: string }> {
   readonly write: WriteAnswer;
   readonly transaction: TransactionAnswer;
@@ -202,8 +201,8 @@ export type EngineResult = EngineAnswers[RequestKind];
 export type EngineDone = (result: EngineResult | KvorumError) => void;
 
 /**
- * `write`: carries a stamp; `read`: any node that is far enough may answer; `status`: is
- * about the node that is asked, whoever leads.
+ * `write`: carries a stamp. `read`: any node that is recent enough may serve it. `status`: concerns the node
+ * that receives it, leader or not.
  */
 export type Lane = 'write' | 'read' | 'status';
 
@@ -211,22 +210,22 @@ export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 
 export interface RequestRule<Request extends EngineRequest> {
   readonly lane: Lane;
-  /** Changes something: a copy that was sent and not judged may have done so. */
+  /** Whether it changes state, so that a copy without a response may have taken effect. */
   readonly takesEffect: boolean;
-  /** The kind of frame that answers it. */
+  /** The frame kind of its response. */
   readonly answer: EngineAnswers[Request['kind']]['kind'];
   /** An estimate of the frame's size without its fixed part. */
   bytes(request: Request): number;
   readFrom(request: Request): ReadFrom;
-  /** The node must have come as far as the cluster. */
+  /** The node must be up to date with the cluster. */
   readsNewest(request: Request): boolean;
-  /** … or at least as far as the client knows. */
+  /** The node must have reached at least the revision that the client knows. */
   readsRecent(request: Request): boolean;
-  /** A node of a lower format level could not read it. */
+  /** The lowest format level at which a node can decode it. */
   level(request: Request): number;
-  /** The address of the only node that can answer. */
+  /** The address of the only node that can serve it, if there is one. */
   endpoint(request: Request): string | undefined;
-  /** One try. `stamp`: of a write, all its tries carry the same. */
+  /** The frame of one attempt. All attempts of a write carry the same `stamp`. */
   frame(
     request: Request,
     requestId: number,
@@ -268,7 +267,9 @@ const reading = {
   endpoint: (): undefined => undefined,
 } as const;
 
-/** About the members: asked again of the next leader, which says the same to who was heard already. */
+/**
+ * Membership requests are retried on the next leader, which gives the same response to a repeated request.
+ */
 const ofMembers = {
   lane: 'read',
   takesEffect: false,
@@ -438,7 +439,7 @@ export function requestRule(request: EngineRequest): RequestRule<EngineRequest> 
 export interface OperationRule<Operation extends ClientOperation> {
   /** Bytes of keys and values. */
   bytes(operation: Operation): number;
-  /** What must hold for it to be executed; CONFLICT says that it did not. */
+  /** The operation's precondition; it fails with CONFLICT if that does not hold. */
   condition(operation: Operation): Condition | undefined;
 }
 
@@ -467,7 +468,7 @@ export function operationRule(operation: ClientOperation): OperationRule<ClientO
   return operationRules[operation.kind] as OperationRule<ClientOperation>;
 }
 
-/** Asked since there is compaction. */
+/** History requests need the format level that introduced compaction. */
 function levelOfHistory(): number {
   return commandLevels.compact;
 }

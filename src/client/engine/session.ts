@@ -1,6 +1,6 @@
-// One session on the client's side: hands out sequences and knows up to where the client has no more use for
-// outcomes (dissertation §6.3). It must never acknowledge a sequence whose caller still waits: the state
-// machine then refuses that write as STALE for ever.
+// The client side of one session: assigns sequence numbers and tracks up to which one results are no longer
+// needed (Raft dissertation §6.3). It must never acknowledge a sequence whose caller still waits, or the
+// state machine would reject that write as STALE forever.
 
 import {
   claimOf,
@@ -12,8 +12,8 @@ import {
 import { sessionWindow } from './limits.js';
 
 /**
- * `opening`: sequence 1 was handed out and goes alone; `open`: writes are pipelined; `dead`: the cluster does
- * not know it (any more), or nobody has opened it.
+ * `opening`: only sequence 1 is in flight. `open`: writes are pipelined. `dead`: the session has expired or
+ * was never opened.
  */
 export type SessionState = 'opening' | 'open' | 'dead';
 
@@ -24,11 +24,11 @@ export class Session {
   /** No new writes are given to it. */
   retired = false;
   /**
-   * Sent at this local time, a write of the session was answered. The cluster heard of the session then or
+   * The local send time of the latest write that got a response. The cluster saw the session at that time or
    * later.
    */
   confirmedAtMs: number;
-  /** Its slot, once a node has told it. */
+  /** The session's slot, once a node has reported it. */
   private claim: SlotClaim | undefined = undefined;
   /** Given to the next write. */
   private nextSequence = 1;
@@ -43,7 +43,7 @@ export class Session {
     this.confirmedAtMs = nowMs;
   }
 
-  /** So much time passed that the monotonic clock did not see. */
+  /** Accounts for time that the monotonic clock missed. */
   age(unseenMs: number): void {
     this.confirmedAtMs -= unseenMs;
   }
@@ -77,17 +77,20 @@ export class Session {
     }
   }
 
-  /** The answer to one of its writes has told its slot. */
+  /** Records the slot reported in a write response. */
   learn(told: SessionSlot): void {
     this.claim = claimOf(this.id, told.slot, told);
   }
 
-  /** It is named by its id again, until an answer tells its slot once more. */
+  /** Identifies the session by its id again, until a response reports its slot. */
   forgetSlot(): void {
     this.claim = undefined;
   }
 
-  /** For one try. Those of one write may name the session in both ways: the cluster takes them as one. */
+  /**
+   * The stamp for one attempt. Attempts of one write may use the id or the slot; the cluster treats both as
+   * the same session.
+   */
   stamp(sequence: number): SessionStamp {
     const { claim } = this;
     if (claim !== undefined && sequence !== 1) {

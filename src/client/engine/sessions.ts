@@ -1,11 +1,10 @@
-// The sessions of one client: what makes a write happen exactly once however often it is sent (dissertation
-// §6.3). Decides which session a write gets, and when a session is replaced or given up. Must never give a
-// write a second stamp while a copy with the first may take effect.
+// The sessions of one client, which make a retried write apply exactly once (Raft dissertation §6.3). Assigns
+// writes to sessions, and replaces or drops sessions. A write must never get a second stamp while a copy with
+// the first may take effect.
 //
-// A sequence is settled when its outcome is known, or when nobody will ever ask for it again because the
-// caller gave up. The second is safe: the client never sends that stamp again, and a copy still on its way is
-// either applied before the first command that acknowledges it (it had effect, once, and the caller was told
-// `unknown`) or after it, and is then refused as STALE.
+// A sequence is settled when its outcome is known or its caller has given up. The latter is safe because the
+// client never resends that stamp. A copy still in flight is either applied before the first command that
+// acknowledges it (once, and the caller got `unknown`) or arrives after it and is rejected as STALE.
 
 import { assert, assertNever } from '../../base/assert.js';
 import { toByteString } from '../../base/bytes.js';
@@ -17,17 +16,17 @@ import { Session } from './session.js';
 
 /** Where the cluster time for a new session comes from: the leader's connection. */
 export interface ClusterTimeSource {
-  /** A cluster time that is young enough, or `undefined`: it is being asked for. */
+  /** A sufficiently recent cluster time, or `undefined` while one is being fetched. */
   clusterTime(nowMs: number): number | undefined;
 }
 
-/** What became of the write that had a stamp. */
+/** How a stamped write ended. */
 export type StampEnd =
-  /** The state machine judged it. */
+  /** The state machine processed it. */
   | 'judged'
-  /** Nobody waits for it any more; a copy is on a connection that lives. */
+  /** It was abandoned while a copy is in flight on a live connection. */
   | 'leftOnTheWay'
-  /** Nobody waits for it any more, or it was refused without being judged. */
+  /** It was abandoned, or rejected before it reached the state machine. */
   | 'dropped';
 
 export class Sessions {
@@ -43,7 +42,10 @@ export class Sessions {
     this.idleMsMax = idleMsMax;
   }
 
-  /** Stamps a write that has no stamp. False: it must wait, for a session, for its window or for the time. */
+  /**
+   * Stamps an unstamped write. Returns false if it must wait for a session, for window space or for the
+   * cluster time.
+   */
   stampNext(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
     const session = this.usable(source, nowMs);
     if (session === undefined) return false;
@@ -52,8 +54,8 @@ export class Sessions {
   }
 
   /**
-   * Takes the stamp back from a write of which no copy can take effect any more, when its session may have
-   * expired: it gets another one.
+   * Removes a write's stamp if its session may have expired, so that it gets a new one. No copy of the write
+   * may still be able to take effect.
    */
   unstampIfStale(request: PendingRequest, nowMs: number): boolean {
     const { session } = request;
@@ -65,30 +67,33 @@ export class Sessions {
     return true;
   }
 
-  /** The request was answered, and is about to be done: the answer may tell the slot of its session. */
+  /** Records the session slot, if the response has one. Called just before the request completes. */
   heard({ session }: PendingRequest, answer: EngineResult): void {
     if (session === undefined || (answer.kind !== 'written' && answer.kind !== 'transacted')) return;
     if (answer.sessionSlot !== undefined) session.learn(answer.sessionSlot);
   }
 
-  /** The cluster does not know the request's session: nothing new is given to it. */
+  /** Drops the request's session, which the cluster does not know. */
   expired(request: PendingRequest): void {
     if (request.session !== undefined) this.kill(request.session);
   }
 
-  /** The machine was suspended: every session is older than the monotonic clock says. */
+  /** Ages all sessions by the time for which the machine was suspended. */
   suspended(unseenMs: number): void {
     this.current?.age(unseenMs);
     for (const session of this.retired) session.age(unseenMs);
   }
 
-  /** The cluster is another one: it knows none of them, and none of their writes waits any more. */
+  /**
+   * Drops all sessions after a restore. The new cluster knows none of them, and their writes have already
+   * failed.
+   */
   forget(): void {
     this.current = undefined;
     this.retired.clear();
   }
 
-  /** The request is about to be done: its sequence is settled. */
+  /** Settles the sequence of a request that is about to complete. */
   end(request: PendingRequest, how: StampEnd): void {
     const { session } = request;
     if (session === undefined) return;
@@ -131,7 +136,7 @@ export class Sessions {
       this.retire(session);
       session = undefined;
     }
-    // The first write of a session goes alone: the others would not find it.
+    // A session's first write is sent alone, because later ones would not find the session yet.
     if (session?.state === 'opening') return undefined;
     const clusterTimeMs = source.clusterTime(nowMs);
     if (clusterTimeMs === undefined) return undefined;

@@ -1,8 +1,7 @@
-// The streams of one connection, on the client's side: frames that a node sends for as long as both want, in
-// order, against a credit in bytes. The credit that was given, what is consumed and not yet given again, and
-// what the reader holds always add up to the window of the stream, so that a reader who is slow never holds
-// more than that window and the rest of one frame. A frame that breaks the rules is the node's fault: the
-// connection is dropped. Must never call a reader again after it has closed its stream or was told its end.
+// The client side of a connection's streams: ordered frames with credit-based flow control. Outstanding
+// credit, consumed bytes not yet credited, and bytes held by the reader always sum to the window, so a slow
+// reader holds at most the window plus the rest of one frame. A protocol violation drops the connection. A
+// reader is never called after its stream is closed or has ended.
 
 import { assert, assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -14,7 +13,7 @@ import type { ReadFrom } from './requests.js';
 import { errorOf } from './verdict.js';
 
 export interface StreamRequest {
-  /** What the stream is of; ASCII. */
+  /** The kind of stream; ASCII. */
   readonly topic: string;
   /** At most `wireLimits.streamArgumentBytesMax`. The bytes must not change before the stream has begun. */
   readonly argument: Uint8Array;
@@ -22,26 +21,26 @@ export interface StreamRequest {
   readonly creditBytes: number;
   /** Default `nearest`. */
   readonly readFrom?: ReadFrom;
-  /** Rather by a follower, where there is a choice: the leader has enough to do. */
+  /** Prefer a follower, to reduce the leader's load. */
   readonly sparesLeader?: boolean;
-  /** Rather not by these nodes. */
+  /** Prefer nodes other than these. */
   readonly avoid?: ReadonlySet<string>;
-  /** By this node or not at all. Only with `readFrom: 'nearest'`. */
+  /** Use only this node. Requires `readFrom: 'nearest'`. */
   readonly nodeId?: string;
 }
 
 export interface StreamReader {
   /** The next frame; a view into the message that it came in. */
   data(payload: Uint8Array): void;
-  /** Once, as the last call: the node ended it, or the connection is lost. Not after `close`. */
+  /** Called once, last, when the node ends the stream or the connection is lost. Not called after `close`. */
   end(error: KvorumError | undefined): void;
 }
 
-/** What a reader holds of its stream. Without effect once the stream has ended. */
+/** The reader's handle on a stream. Its methods do nothing once the stream has ended. */
 export interface StreamHandle {
-  /** Who sends it; `undefined` when it could not be opened. */
+  /** The serving node; `undefined` if the stream could not be opened. */
   readonly nodeId: string | undefined;
-  /** The reader is done with so many bytes of what it got. */
+  /** Reports that the reader has consumed this many bytes. */
   consumed(bytes: number): void;
   close(): void;
 }
@@ -56,11 +55,11 @@ class Stream implements StreamHandle {
   private readonly send: SendFrame;
   private readonly onOver: () => void;
   private isOver = false;
-  /** What the node may still send; below 0 by what its last frame was too long. */
+  /** Bytes that the node may still send; negative if its last frame exceeded the credit. */
   private creditBytes: number;
   /** Given to the reader and not consumed. */
   private heldBytes = 0;
-  /** Consumed and not given to the node again. */
+  /** Consumed, but not yet returned to the node as credit. */
   private owedBytes = 0;
   private nextSequence = 1;
 
@@ -151,7 +150,7 @@ export class StreamTable {
     return this.open.size < streamsMax;
   }
 
-  /** Opens a stream. The caller has looked for room, and at the arguments. */
+  /** Opens a stream. The caller has checked the capacity and the arguments. */
   add(request: StreamRequest, reader: StreamReader, nodeId: string | undefined): StreamHandle {
     assert(this.hasRoom, `more than ${streamsMax} streams on one connection`);
     const requestId = this.ends.nextRequestId();
@@ -165,12 +164,12 @@ export class StreamTable {
     return stream;
   }
 
-  /** Throws PROTOCOL for a frame that no stream allows. */
+  /** Throws PROTOCOL for an invalid frame. */
   receive(frame: StreamData | StreamEnd): void {
     const { requestId } = frame;
     const stream = this.open.get(requestId);
     if (stream === undefined) {
-      // What was under way when the stream was closed.
+      // The frame was in flight when the stream was closed.
       if (requestId >= this.firstId && requestId <= this.lastId) return;
       throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} of stream ${requestId}, never opened`);
     }
@@ -186,7 +185,7 @@ export class StreamTable {
     }
   }
 
-  /** Ends all of them: the link they were on is gone. */
+  /** Ends all streams after their link is lost. */
   endAll(error: KvorumError): void {
     this.firstId = Infinity;
     this.lastId = -Infinity;
@@ -196,7 +195,7 @@ export class StreamTable {
   }
 }
 
-/** A stream that could not be opened: its reader is told, not before the caller has the handle. */
+/** A stream that could not be opened. Its reader gets the error after the caller has received the handle. */
 export function refusedStream(
   error: KvorumError,
   reader: StreamReader,
@@ -215,7 +214,7 @@ export function refusedStream(
   };
 }
 
-/** What is wrong with a stream that is to be opened. */
+/** Validates a stream request, and returns the error if there is one. */
 export function streamRefusal({ argument, creditBytes }: StreamRequest): KvorumError | undefined {
   const { streamArgumentBytesMax: bytesMax, streamCreditBytesMax: creditMax } = wireLimits;
   if (!Number.isSafeInteger(creditBytes) || creditBytes < 1 || creditBytes > creditMax) {

@@ -1,6 +1,6 @@
-// Many points in time on one timer of the outside: a binary heap in which every item knows its place, so that
-// the deadline of a request that was answered is taken out at once and keeps nothing alive. Items due at the
-// same moment fire in an order that depends on the calls alone, never on the outside.
+// Multiplexes many deadlines onto one timer. Each item knows its index in a binary heap, so a completed
+// request is removed immediately and retains no memory. Items due at the same time fire in an order that
+// depends only on the sequence of calls.
 
 import type { Clock, TimerHandle, Timers } from '../../base/env.js';
 import { timeoutMsMax } from '../../wire/limits.js';
@@ -9,7 +9,7 @@ import { timeoutMsMax } from '../../wire/limits.js';
 export interface Timed {
   /** When it is due, in the clock's monotonic milliseconds. */
   readonly atMs: number;
-  /** Owned by the queue: place in the heap, -1 while not queued. */
+  /** The index in the heap, set by the queue; -1 while not queued. */
   heapIndex: number;
   /** Called once when it is due, after it was taken out. */
   onTime(nowMs: number): void;
@@ -23,7 +23,7 @@ export class TimerQueue<Item extends Timed = Timed> {
   private timer: TimerHandle = undefined;
   /** When `timer` fires; Infinity without one. Never later than the first item is due. */
   private armedForMs = Infinity;
-  /** The timer has fired; the due items wait for the end of the turn. */
+  /** The timer has fired, and due items wait for the end of the tick. */
   private isFiring = false;
   private isClosed = false;
 
@@ -45,7 +45,7 @@ export class TimerQueue<Item extends Timed = Timed> {
     if (item.atMs < this.armedForMs) this.arm();
   }
 
-  /** Takes an item out; one that is not queued is fine. */
+  /** Removes an item, if it is queued. */
   remove(item: Item): void {
     const index = item.heapIndex;
     if (index < 0) return;
@@ -63,7 +63,7 @@ export class TimerQueue<Item extends Timed = Timed> {
     return [...this.heap];
   }
 
-  /** Forgets all items and the timer. What is added later is never due, and keeps no process alive. */
+  /** Drops all items and the timer. Items added later never fire and do not keep the process alive. */
   close(): void {
     this.isClosed = true;
     for (const item of this.heap) item.heapIndex = -1;
@@ -72,8 +72,8 @@ export class TimerQueue<Item extends Timed = Timed> {
   }
 
   /**
-   * Due items wait for the end of this turn: an answer that has arrived while this process was held up is
-   * read before its deadline is believed to have passed.
+   * Defers due items to the end of the tick, so that a response that arrived while this process was stalled
+   * is read before its deadline fires.
    */
   private onTimer(): void {
     this.timer = undefined;
@@ -145,7 +145,7 @@ export class TimerQueue<Item extends Timed = Timed> {
   }
 }
 
-/** One point in time that can be moved: dialing again, checking a connection, sending again. */
+/** A resettable one-shot timer. */
 export class Alarm implements Timed {
   atMs = 0;
   heapIndex = -1;

@@ -1,22 +1,21 @@
-// What is to be done when a node refuses a request: the table of the client's retries. Pure. A write may be
-// sent again with the same stamp whenever the refusal is about the node and not about the request, because
-// the state machine recognises the stamp; it may get a new stamp only when no copy with the old one can still
-// take effect.
+// The retry policy: what the client does when a node rejects a request. A write may be retried with the same
+// stamp whenever the error concerns the node and not the request, because the state machine deduplicates by
+// stamp. It may get a new stamp only if no copy with the old one can still take effect.
 
 import { isErrorCode, KvorumError, type ErrorCode, type Outcome } from '../../base/errors.js';
 import type { ErrorAnswer } from '../../wire/clients/answers.js';
 
 export type Verdict =
-  /** Send again: to the leader, or to another node. */
+  /** Retry on the leader or another node. */
   | 'retry'
-  /** As `retry`, but the node has more than it can do: always after a back-off. */
+  /** Like `retry`, but always after a back-off, because the node is overloaded. */
   | 'backOff'
-  /** Send again in a new session. */
+  /** Retry in a new session. */
   | 'newSession'
-  /** To the caller. */
+  /** Return the error to the caller. */
   | 'fail';
 
-/** `newSession` holds for writes of which no copy may take effect; others fail. */
+/** `newSession` applies only to writes of which no copy can take effect; others fail. */
 const verdicts: Readonly<Record<ErrorCode, Verdict>> = {
   NOT_LEADER: 'retry',
   UNAVAILABLE: 'retry',
@@ -36,15 +35,15 @@ const verdicts: Readonly<Record<ErrorCode, Verdict>> = {
   LEASE_LIMIT: 'fail',
   GUARD_FAILED: 'fail',
   LOCK_LOST: 'fail',
-  // Of a lease; what is refused for its session: see `losesSession`.
+  // Denied access to a lease. For a denied session see `losesSession`.
   DENIED: 'fail',
   COMPACTED: 'fail',
   RESULT_GONE: 'fail',
   FUTURE_REVISION: 'fail',
   PROTOCOL: 'fail',
-  // Every node says so until the level is raised, and that is a person's decision.
+  // Every node returns this until an operator upgrades the format level.
   UNSUPPORTED: 'fail',
-  // What the node has read it cannot read again, and nobody has judged the request.
+  // The node cannot re-read data that it read before, and the request was not evaluated.
   FORMAT: 'fail',
   IDENTITY: 'fail',
   CORRUPT: 'fail',
@@ -55,9 +54,9 @@ const verdicts: Readonly<Record<ErrorCode, Verdict>> = {
 };
 
 /**
- * Whether a write was refused because its session is not this client's: the cluster does not know it, or it
- * is somebody else's since this client is known by another name. A node that denies a write for its session
- * cannot say what became of earlier copies; one that denies it for a lease has judged it.
+ * Whether a write was rejected because of its session: the cluster does not know it, or the client's identity
+ * has changed and no longer owns it. DENIED for a session has the outcome `unknown`, since the node cannot
+ * report on earlier copies; DENIED for a lease is a definite result.
  */
 export function losesSession({ code, outcome }: Pick<ErrorAnswer, 'code' | 'outcome'>): boolean {
   return code === 'SESSION_EXPIRED' || (code === 'DENIED' && outcome === 'unknown');
@@ -94,15 +93,15 @@ export function wasExecuted({ code, outcome }: Pick<ErrorAnswer, 'code' | 'outco
 }
 
 /**
- * `mayHaveEffect`: some copy of the write, after this answer. A code that this version does not know is for
- * the caller.
+ * `mayHaveEffect`: whether any copy of the write may still have effect after this response. Unknown codes are
+ * returned to the caller.
  */
 export function judge(code: string, isWrite: boolean, mayHaveEffect: boolean): Verdict {
   const verdict = isErrorCode(code) ? verdicts[code] : 'fail';
   return verdict === 'newSession' && (!isWrite || mayHaveEffect) ? 'fail' : verdict;
 }
 
-/** The error for an answer; a code that this version does not know is kept as it came. */
+/** The error for an error response. An unknown code is preserved. */
 export function errorOf(code: string, message: string, outcome: Outcome): KvorumError {
   if (isErrorCode(code)) return new KvorumError(code, message, { outcome });
   const error = new KvorumError('INTERNAL', message, { outcome, details: { code } });

@@ -1,6 +1,6 @@
-// Keeps the leases of one client alive: each is kept after a third of its time, all that are due together by
-// one write. Must never take a lease for alive longer than the cluster does: its time counts from the moment
-// at which the last write that kept it was sent, and a tenth of it is left for what clocks differ.
+// Renews a client's leases after a third of their TTL, batching all that are due into one write. The client
+// must never consider a lease alive longer than the cluster does, so the TTL counts from when the last
+// renewal was sent, less a tenth for clock drift.
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
@@ -8,15 +8,15 @@ import type { ClientEngine } from '../engine/engine.js';
 import type { Moment } from '../engine/liveness.js';
 import { storeLimits } from '../engine/limits.js';
 
-/** What is kept. */
+/** A lease that is renewed automatically. */
 export interface KeptLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
-  /** What is left of its time at this moment, the present; 0: it is over, or was ended. */
+  /** The time left at `now`; 0 if the lease has expired or was closed. */
   remainingAt(now: Moment): number;
-  /** The cluster has kept it, by a write that was sent then. */
+  /** A renewal that was sent at `sent` succeeded. */
   kept(sent: Moment): void;
-  /** It could not be kept, and may yet be. */
+  /** A renewal failed, but a retry may succeed. */
   notKept(): void;
   /** The cluster does not know it any more. */
   gone(): void;
@@ -38,7 +38,7 @@ export class LeaseKeeper {
     });
   }
 
-  /** Its turn has come. Goes with all others whose alarms go off in this turn. */
+  /** Schedules a renewal, batched with all others that are due in this tick. */
   keep(lease: KeptLease): void {
     this.#due.push(lease);
     if (!this.#flush.isSet) this.#flush.set(this.#engine.nowMs());
@@ -64,7 +64,7 @@ export class LeaseKeeper {
       } else if (alive.length === 1) {
         alive[0]?.gone();
       } else {
-        // Some are gone: the halves tell which.
+        // Some leases are gone: bisect to find which.
         const half = alive.length >>> 1;
         this.#send(alive.slice(0, half));
         this.#send(alive.slice(half));

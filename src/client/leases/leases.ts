@@ -1,4 +1,5 @@
-// The leases of one client: granted, kept up, granted again after a loss, and ended with the client.
+// The leases of one client: grants and renews them, replaces lost ones for registrations, and revokes them on
+// close.
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -24,26 +25,26 @@ interface LeaseKeysPage {
   readonly limit: number;
 }
 
-/** What is asked of the cluster, with arguments that were checked; each fails with the error of the call. */
+/** The requests that leases need. Arguments are already validated, and each rejects with the call's error. */
 export interface ClusterCalls {
   write(operation: GrantLeaseOperation | RevokeLeaseOperation, options: WriteOptions): Promise<WriteAnswer>;
   leases(after: LeaseId, limit: number, options: CallOptions): Promise<LeasesAnswer>;
   leaseKeys(page: LeaseKeysPage, options: CallOptions): Promise<LeaseKeysAnswer>;
 }
 
-/** Keys that are asked for at once. */
+/** Keys per page. */
 const leaseKeysPageMax = wireLimits.pageRecordsMax;
 
-/** Options whose time is known. */
+/** Options with a resolved timeout. */
 export interface TimedOptions extends WriteOptions {
   readonly timeoutMs: number;
 }
 
-/** A client that is closed revokes its leases, and waits no longer for it. */
+/** How long `close` waits for leases to be revoked. */
 const closeTimeoutMs = 1_000;
 /** How long `close` waits for the functions of `withLock` and `lead` to return. */
 const closeGraceMs = 4_000;
-/** Between two tries to register again. */
+/** The back-off between attempts to re-register. */
 const againMsMin = 100;
 const againMsMax = 2_000;
 
@@ -62,7 +63,7 @@ export class Leases {
   readonly #calls: ClusterCalls;
   readonly #keeper: LeaseKeeper;
   readonly #open = new Set<OpenLease>();
-  /** Also those that have ended. */
+  /** All leases of this client, including ended ones. */
   readonly #own = new WeakSet<LeaseState>();
   /** Leases that are not open, but whose grant or revocation is under way. */
   readonly #inFlight = new Set<Revocable>();
@@ -89,12 +90,12 @@ export class Leases {
     return this.#open.size + this.#inFlight.size > 0;
   }
 
-  /** Whether it is a lease of this client, or was. */
+  /** Whether this client created the lease. */
   owns(lease: LeaseState): boolean {
     return this.#own.has(lease);
   }
 
-  /** `timeoutMs`: for all of it. */
+  /** `timeoutMs` covers all attempts. */
   async grant(ttlMs: number, options: TimedOptions): Promise<OpenLease> {
     const { timeoutMs, ...rest } = options;
     const untilMs = this.#engine.nowMs() + timeoutMs;
@@ -103,14 +104,14 @@ export class Leases {
       const leftMs = timeLeftMs(untilMs, sent.nowMs);
       const open = (id: LeaseId): OpenLease => this.#opened({ id, ttlMs, sent });
       const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: leftMs }, open);
-      // If it took so long to be heard of that nothing is left of it: another one.
+      // If the response took so long that the lease has already expired, grant another.
       if (lease?.isAlive === true) return lease;
     }
   }
 
   /**
-   * Asks for a lease and returns it before the cluster has answered, so that writes under it are sent right
-   * behind. Its `refusal` tells whether it was granted.
+   * Requests a lease and returns it before the response arrives, so that writes under it can be pipelined.
+   * Its `refusal` reports whether the grant failed.
    */
   begin(ttlMs: number, options: TimedOptions): OpenLease {
     if (this.#closed !== undefined) throw this.#closed;
@@ -119,7 +120,7 @@ export class Leases {
     return this.#opened({ id, ttlMs, sent }, granting);
   }
 
-  /** A lease that this client does not keep. */
+  /** Grants a lease that this client does not renew. */
   async grantUnkept(ttlMs: number, options: WriteOptions): Promise<LeaseId> {
     for (;;) {
       const id = await this.#tryToGrant(ttlMs, options, (granted) => granted);
@@ -154,7 +155,7 @@ export class Leases {
     }
   }
 
-  /** The first one has been registered when it resolves. */
+  /** Resolves once the first registration has succeeded. */
   async keep(register: RegisterFunction, ttlMs: number, options: TimedOptions): Promise<Registration> {
     const lease = await this.grant(ttlMs, options);
     try {
@@ -218,7 +219,10 @@ export class Leases {
     return lease;
   }
 
-  /** `undefined`: the id that was drawn is taken. `accept` takes the lease over before `close` could miss it. */
+  /**
+   * Returns `undefined` if the random id is taken. `accept` takes ownership of the lease before `close` could
+   * miss it.
+   */
   async #tryToGrant<T>(
     ttlMs: number,
     options: WriteOptions,
@@ -233,7 +237,7 @@ export class Leases {
         await granting;
       } catch (error) {
         if (KvorumError.is(error, 'CONFLICT')) return undefined;
-        // The caller never learns the id, so nobody else can revoke it.
+        // The caller never learns the id, so only this code can revoke the lease.
         if (mayHaveBeenGranted(error)) {
           this.#whileInFlight(lease, () => this.#revoke(id, { timeoutMs: closeTimeoutMs })).catch(
             () => undefined,
@@ -261,7 +265,7 @@ export class Leases {
     try {
       await this.#calls.write({ kind: 'revokeLease', leaseId }, options);
     } catch (error) {
-      // That was wanted.
+      // A lease that is already gone counts as revoked.
       if (!KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
     }
   }
@@ -324,9 +328,9 @@ class KeptRegistration implements Registration {
     else listenTo(signal, this.#lost);
   }
 
-  /** Another lease, and all that belongs under it, until that has worked. */
+  /** Grants a new lease and registers under it, retrying until both succeed. */
   async #begin(): Promise<void> {
-    // A client that was closed has ended the lease.
+    // The lease ended because the client was closed.
     if (KvorumError.is(this.#lease?.end, 'CLOSED')) this.#isClosed = true;
     this.#lease = undefined;
     if (this.#isClosed) return;
@@ -342,7 +346,7 @@ class KeptRegistration implements Registration {
       }
     } catch (error) {
       if (KvorumError.is(error, 'CLOSED')) return;
-      // The guard of the grant, which never holds again. `register` may have other ones each time.
+      // A failed guard on the grant never holds again. `register` may use different guards each time.
       if (lease === undefined && KvorumError.is(error, 'GUARD_FAILED')) return;
     }
     await lease?.[Symbol.asyncDispose]();

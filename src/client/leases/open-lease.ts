@@ -1,4 +1,4 @@
-// One lease of this client, from the write that granted it to its end.
+// One lease of this client, from its grant until it ends.
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
@@ -10,42 +10,44 @@ import type { KeptLease, LeaseKeeper } from './keeper.js';
 import type { Lease } from './types.js';
 import { showFields } from '../printable.js';
 
-/** What a lease asks of the cluster. */
+/** The requests and callbacks that a lease needs. */
 export interface LeaseCalls {
   /** Waits for the response to the grant first. */
   revoke(lease: OpenLease, options: WriteOptions): Promise<void>;
   /** As `revoke`, whether or not the guard holds. Resolves with whether it did. */
   revokeAndCheck(lease: OpenLease, guard: Guard, options: CallOptions): Promise<boolean>;
   keys(id: LeaseId, options: CallOptions): Promise<readonly string[]>;
-  /** It is not kept any more. */
+  /** The lease is no longer renewed. */
   ended(lease: OpenLease): void;
 }
 
-/** Of its time: kept after so much, given up a bit before the cluster may end it. */
+/**
+ * Fractions of the TTL: when to renew, and how much earlier than the cluster to consider the lease expired.
+ */
 const keepPart = 1 / 3;
 const marginPart = 1 / 10;
-/** Leases whose turns are that close, in parts of their time and at most, are kept by one write. */
+/** Renewals due within this fraction of the TTL, and at most `gatherMsMax`, share one write. */
 const gatherPart = 1 / 30;
 const gatherMsMax = 100;
 
 export class OpenLease implements Lease, KeptLease {
   readonly id: LeaseId;
   readonly ttlMs: number;
-  /** Resolves when the cluster has answered: with why there is no such lease, if there is none. */
+  /** Resolves when the grant completes: with its error, or `undefined` on success. */
   readonly refusal: Promise<KvorumError | undefined>;
   readonly #engine: ClientEngine;
   readonly #keeper: LeaseKeeper;
   readonly #calls: LeaseCalls;
   readonly #alarm: Alarm;
-  /** When the write was sent by which the cluster last began its time anew. */
+  /** When the last successful grant or renewal was sent. */
   #confirmed: Moment;
-  /** Why it is over. */
+  /** Why the lease ended. */
   #end: KvorumError | undefined;
-  /** Made when somebody asks for its signal. */
+  /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
   #isGranted = false;
 
-  /** `granting`: the write that was sent then, unless that has been answered. */
+  /** `granting`: the grant request, if it is still in flight. */
   constructor(
     engine: ClientEngine,
     keeper: LeaseKeeper,
@@ -64,7 +66,7 @@ export class OpenLease implements Lease, KeptLease {
     this.refusal = granting.then(
       () => void (this.#isGranted = true),
       (error: unknown) => {
-        // Calls fail with nothing else.
+        // Calls reject only with `KvorumError`.
         const refusal = error as KvorumError;
         this.close(refusal);
         return refusal;
@@ -72,7 +74,7 @@ export class OpenLease implements Lease, KeptLease {
     );
   }
 
-  /** The cluster has said so, whatever became of it since. */
+  /** Whether the grant succeeded, even if the lease has ended since. */
   get isGranted(): boolean {
     return this.#isGranted;
   }
@@ -101,7 +103,7 @@ export class OpenLease implements Lease, KeptLease {
     return 0;
   }
 
-  /** Why it is over; `undefined` while it is alive. */
+  /** Why the lease ended; `undefined` while it is alive. */
   get end(): KvorumError | undefined {
     return this.#end;
   }
@@ -112,7 +114,8 @@ export class OpenLease implements Lease, KeptLease {
 
   async revoke(options: WriteOptions = {}): Promise<void> {
     const revoked = new KvorumError('LEASE_NOT_FOUND', `lease ${this.id} was revoked`);
-    // Whoever works under it stops first. Not with a guard: left unkept, it would end whatever that says.
+    // Stop work under the lease first. Not with a guard: without renewals the lease would expire even if the
+    // guard fails.
     if (options.guard === undefined) this.close(revoked);
     try {
       await this.#calls.revoke(this, options);
@@ -133,11 +136,11 @@ export class OpenLease implements Lease, KeptLease {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // It ends by itself if it cannot be revoked.
+    // If the revocation fails, the lease expires.
     await this.revoke().catch(() => undefined);
   }
 
-  /** It is not kept any more, for this reason. */
+  /** Stops renewing the lease and aborts its signal with `reason`. */
   close(reason: KvorumError): void {
     if (this.#end !== undefined) return;
     this.#end = reason;
@@ -160,23 +163,23 @@ export class OpenLease implements Lease, KeptLease {
     this.#lose('has ended at the cluster');
   }
 
-  /** As long as it is taken for alive after it was confirmed. */
+  /** How long the lease counts as alive after its last confirmation. */
   get #lifeMs(): number {
     return this.ttlMs * (1 - marginPart);
   }
 
-  /** Looks at it when so much has passed since it was confirmed, or when it is over if that comes first. */
+  /** Sets the alarm for `afterMs` after the last confirmation, or for the expiry if that is earlier. */
   #await(afterMs: number): void {
     const stepMs = Math.min(gatherMsMax, this.ttlMs * gatherPart);
     const atMs = this.#confirmed.nowMs + afterMs;
-    // Rounded down, so that many go off together.
+    // Rounded down, so that renewals are batched.
     this.#alarm.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#confirmed.nowMs + this.#lifeMs));
   }
 
   #look(): void {
     if (!this.isAlive) return;
     this.#keeper.keep(this);
-    // Until it is heard what became of that: the moment at which it would be over.
+    // Until the renewal completes, the next event is the expiry.
     this.#alarm.set(this.#confirmed.nowMs + this.#lifeMs);
   }
 

@@ -31,7 +31,7 @@ type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Prom
 
 /** Retries under another lease, in addition to one for each lease that the write uses. */
 const retriesMax = 10;
-/** A lease has room for this many keys, even if all have the maximum length. */
+/** A lease can hold this many keys, even if all have the maximum length. */
 const alwaysFittingKeys = 1_000;
 
 export class TimedKeys {
@@ -75,7 +75,7 @@ export class TimedKeys {
     }
   }
 
-  /** The leases that have ended or may be full. A refusal has no field that names its lease. */
+  /** The leases that have ended or may be full. The error has no field that names its lease. */
   async #findUnusable(
     leases: readonly SharedLease[],
     { ttlsMs, signal }: TimedWrite,
@@ -158,7 +158,7 @@ function timedOutError(timeoutMs: number): KvorumError {
   return new KvorumError('TIMEOUT', message, { details: { timeoutMs } });
 }
 
-/** No answer in time: there may be one later. */
+/** Whether the error is a timeout or an outage, so that a retry may succeed. */
 export function isLate(error: unknown): boolean {
   return KvorumError.is(error, 'TIMEOUT') || KvorumError.is(error, 'UNAVAILABLE');
 }

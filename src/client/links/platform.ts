@@ -1,5 +1,5 @@
-// The clocks and timers of the platform, taken when the package is loaded: fake ones, which a test installs
-// later, must not stop a client whose cluster goes on in real time. And where words go that nobody waits for.
+// The platform's clocks, timers and warning output. They are captured at load time, so that fake timers
+// installed later by a test cannot stall a client whose cluster runs in real time.
 
 const { setTimeout, clearTimeout, setImmediate, performance, Date } = globalThis;
 

@@ -1,6 +1,6 @@
-// What a client proves itself with over TLS and whom it believes: read from texts or files, checked as a
-// whole before it is used, and asked for again while the client runs. What cannot be used must never take the
-// place of what could, and no message may show what stands in a key.
+// The client's TLS certificate, key and trusted CAs: read from strings or files, validated together, and
+// reloaded while the client runs. Invalid credentials never replace valid ones, and no message may reveal key
+// material.
 
 import { createReadStream } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
@@ -13,7 +13,7 @@ import { platform } from './platform.js';
 
 /** PEM, or the path of a file with it. */
 export interface GivenPem {
-  /** What it is called in errors. */
+  /** The option's name, for errors. */
   readonly option: string;
   readonly text: string;
   readonly isPath: boolean;
@@ -27,14 +27,19 @@ export interface GivenTls {
   readonly servername: string | undefined;
 }
 
-/** What a connection is dialed with. */
+/** The credentials for dialing a connection. */
 export interface TlsCredentials {
   readonly context: SecureContext;
-  /** Of which the own certificate is; `undefined`: there is none, or it names no cluster. */
+  /**
+   * The cluster named in the client's certificate; `undefined` if there is no certificate or it names none.
+   */
   readonly cluster: string | undefined;
-  /** The URI in the own certificate, `anonymous` without a certificate; `undefined`: it has no such URI. */
+  /**
+   * The URI in the client's certificate; `anonymous` without a certificate, `undefined` if it has no such
+   * URI.
+   */
   readonly principal: string | undefined;
-  /** For whom every node's certificate must be; `undefined`: for the host that is dialed. */
+  /** The name that every node's certificate must match; `undefined`: the dialed host. */
   readonly servername: string | undefined;
 }
 
@@ -51,7 +56,7 @@ export async function readCredentials(given: GivenTls, earlyMs = 0): Promise<Tls
   const [ca, certificate, key] = await Promise.all([given.ca, given.cert, given.key].map(textOf));
   if (ca === undefined) {
     const own = certificate ?? key;
-    // Those that Node trusts issue no certificates for users of a cluster.
+    // The CAs that Node trusts by default do not issue client certificates for a cluster.
     if (own !== undefined) {
       throw new KvorumError(
         'CONFIG',
@@ -93,7 +98,7 @@ async function textOf(given: GivenPem | undefined): Promise<NamedText | undefine
     const bytes = Buffer.concat(parts);
     if (bytes.length <= fileBytesMax) return { source: text, text: decodeText(bytes) };
   } catch (error) {
-    // Its message has the path in it, which may be none.
+    // The error's message contains the path, which may actually be a secret.
     const { code } = error as NodeJS.ErrnoException;
     fault = `is no PEM, which has -----BEGIN, and cannot be read as a file: ${code}`;
   }
@@ -106,32 +111,36 @@ const mayBeSecret = /\n|^[\w+/=-]{40,}$/;
 
 const askAgainMs = 60_000;
 /**
- * After a handshake that failed, or a connection that was lost: what there is may not be trusted any more.
+ * The reload interval after a failed handshake or lost connection, when the credentials may no longer be
+ * trusted.
  */
 const askAgainSoonMs = 1_000;
-/** How long a connection waits for an answer before it is dialed with what there is. */
+/** How long a dial waits for a reload before it uses the current credentials. */
 const patienceMs = 1_000;
-/** … where a connection was only lost, which mostly has other reasons: whoever leads now is to be found. */
+/**
+ * The same after a lost connection, which usually has other causes, and when finding the new leader is
+ * urgent.
+ */
 const shortPatienceMs = 50;
 
-/** The credentials of one client, renewed where somebody can be asked for new ones. */
+/** The credentials of one client, reloaded if a loader is given. */
 export class CredentialSource {
   readonly #ask: (() => Promise<TlsCredentials>) | undefined;
   readonly #nowMs: () => number;
   #credentials: TlsCredentials;
   #askedAtMs: number;
-  /** The number of the last question: only its answer counts. */
+  /** The number of the latest reload; only its result counts. */
   #asked = 0;
   #isAsking = false;
   #hasFailed = false;
   #wasLost = false;
-  /** Somebody was asked because what there was seemed to hold no more, and nothing has worked since. */
+  /** The credentials were reloaded after a failure, and no connection has succeeded since. */
   #isSecondTry = false;
-  /** Ends with the answer, or when it was waited for long enough. */
+  /** Resolves when the reload finishes or the wait for it times out. */
   #waiting: Promise<void> | undefined;
   #warning = '';
 
-  /** `ask`: rejects with what is wrong. `undefined`: they stay what they are. */
+  /** `ask` loads new credentials or rejects with the reason. If it is `undefined`, they never change. */
   constructor(
     credentials: TlsCredentials,
     ask: (() => Promise<TlsCredentials>) | undefined,
@@ -147,7 +156,7 @@ export class CredentialSource {
     return this.#credentials.principal;
   }
 
-  /** What to dial with now. Never rejects. */
+  /** The credentials to dial with now. Never rejects. */
   async current(): Promise<TlsCredentials> {
     const passedMs = this.#nowMs() - this.#askedAtMs;
     const isDue = passedMs >= askAgainMs;
@@ -160,15 +169,15 @@ export class CredentialSource {
     return this.#credentials;
   }
 
-  /** A node had taken what it was shown, and the connection is gone: it may be that it would not any more. */
+  /** An established connection was lost, possibly because the node no longer accepts the credentials. */
   lost(): void {
     this.#wasLost = true;
     this.#isSecondTry = false;
   }
 
   /**
-   * A handshake failed, or the node refused what it was shown. Returns whether the next connection may come
-   * with something else.
+   * The handshake failed or the node rejected the credentials. Returns whether the next connection may use
+   * different ones.
    */
   failed(used: TlsCredentials): boolean {
     this.#hasFailed = true;
@@ -206,7 +215,7 @@ export class CredentialSource {
     this.#warning = '';
   }
 
-  /** Once for each reason. */
+  /** Warns once per reason. */
   #warn(reason: string): void {
     if (reason === this.#warning) return;
     this.#warning = reason;

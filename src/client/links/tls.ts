@@ -1,6 +1,5 @@
-// Connections to nodes over TLS. A socket is handed out only once the node has proved who it is: before,
-// nobody has it, and nothing of a request can leave. No session is ever taken up again, since node:tls then
-// looks at no names.
+// TLS connections to nodes. A socket is handed out only after the node's identity is verified, so no request
+// data can be sent before. Sessions are never resumed, because node:tls skips name checks on resumption.
 
 import type { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, connect, type TLSSocket } from 'node:tls';
@@ -19,13 +18,13 @@ type Taker = (error: Error | null, socket?: TLSSocket) => void;
 
 const namesCharactersMax = 200;
 
-/** One try to connect to a node, and what became of it. */
+/** One attempt to connect to a node. */
 export class TlsDial {
   readonly #source: CredentialSource;
   readonly #holdsProcess: boolean;
   #socket: TLSSocket | undefined;
   #used: TlsCredentials | undefined;
-  /** From here on it is the handshake that fails, or the node that refuses. */
+  /** TCP is connected, so a later failure is a failed handshake or a rejection by the node. */
   #isConnected = false;
   #isOver = false;
   #endsAtNode = false;
@@ -41,8 +40,8 @@ export class TlsDial {
   }
 
   /**
-   * For node:http, which takes the socket, or what is wrong, by `take`. That is called once, unless `end` is
-   * called before.
+   * The `createConnection` hook for node:http. Calls `take` once with the socket or an error, unless `end` is
+   * called first.
    */
   open(target: Target, take: Taker): void {
     void this.#source.current().then((credentials) => {
@@ -51,8 +50,8 @@ export class TlsDial {
   }
 
   /**
-   * The connection is gone, or not wanted any more. `isOpen`: the node took it. Returns whether the next one
-   * may come with other credentials for that.
+   * Ends the attempt. `isOpen`: the node had accepted the connection. Returns whether the next one may use
+   * different credentials.
    */
   end(isOpen: boolean): boolean {
     this.#isOver = true;
@@ -77,7 +76,7 @@ export class TlsDial {
       host,
       port: Number(port),
       secureContext: credentials.context,
-      // An address is no name that a server could be asked for.
+      // SNI does not allow IP addresses.
       servername: isAddress(expected) ? '' : expected,
       ALPNProtocols: ['http/1.1'],
       rejectUnauthorized: true,
@@ -109,7 +108,10 @@ function identityUriOf(certificate: X509Certificate): string | undefined {
   return subjectNamesOf(certificate).uris.find((uri) => uri.toLowerCase().startsWith(identityScheme));
 }
 
-/** Why the node that shows this certificate is not to be believed, though it comes from an authority. */
+/**
+ * Verifies the identity in a certificate whose chain is trusted. Returns an error if it is not an acceptable
+ * node.
+ */
 function strangerError(
   shown: X509Certificate | undefined,
   cluster: string | undefined,
@@ -119,7 +121,7 @@ function strangerError(
   try {
     const uri = identityUriOf(shown);
     if (uri !== undefined) {
-      // Without a cluster of its own a client believes one of any, as long as it is for the host.
+      // A client whose certificate names no cluster accepts a node of any cluster, if the host name matches.
       const wanted = cluster ?? identityOfUri(uri)?.cluster ?? '';
       const { kind } = judge(shown, { cluster: wanted, names: new Map(), denied: new Set() });
       if (kind !== 'node') return refusalOf(shown, 'it is a user’s, and no node’s');
@@ -135,7 +137,7 @@ function strangerError(
 }
 
 function handshakeError(error: Error, shown: X509Certificate | undefined, socket: TLSSocket): Error {
-  // An error of `strangerError` has its words already.
+  // An error from `strangerError` already has a suitable message.
   if (KvorumError.is(error) || !socket.authorizationError) return error;
   // Node has no code for some of OpenSSL's errors, such as a violated name constraint.
   const { code = 'UNSPECIFIED', message } = error as NodeJS.ErrnoException;
@@ -146,7 +148,7 @@ function handshakeError(error: Error, shown: X509Certificate | undefined, socket
   return refusalOf(shown, fault);
 }
 
-/** What went wrong with TLS, for people; `undefined`: it was something else. Alerts may come late. */
+/** Describes a TLS error; `undefined` for other errors. Alerts may arrive after the handshake. */
 export function tlsFaultOf({ message }: Error): string | undefined {
   if (message.startsWith('Client network socket disconnected')) {
     return 'closed the connection in the TLS handshake: a node without TLS, or not a kvorum node';

@@ -1,9 +1,9 @@
-// The client's network over WebSockets, with TLS or without. No compression, explicit limits: the engine
-// decides when a connection has been silent for too long. A closed link is forgotten at once; its socket is
-// destroyed when the other side does not say goodbye soon.
+// The client's WebSocket transport, with or without TLS. It uses no compression and leaves idle timeouts to
+// the engine. A closed link is forgotten immediately, and its socket is destroyed if the peer's close frame
+// is late.
 
 import { randomFillSync } from 'node:crypto';
-// By its name: what makes CommonJS of modules (jest, with ts-jest) may not find a default export.
+// A named import, because CommonJS transforms (jest with ts-jest) may not find a default export.
 import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
 import { codeHeader } from '../../wire/clients/refusal.js';
@@ -19,11 +19,11 @@ export interface WebSocketClientOptions {
   readonly bufferedBytesMax: number;
   /** Whether an open socket keeps the process alive. */
   readonly holdsProcess: boolean;
-  /** All nodes are dialed with TLS and these; `undefined`: without. */
+  /** TLS credentials for all nodes; `undefined` disables TLS. */
   readonly credentials?: CredentialSource | undefined;
   /**
-   * A link to `address` has ended, and the handler has heard of it. `isDistrusted`: for the certificate that
-   * was shown there, and this client has no other authority to try.
+   * Called after the handler when a link to `address` ends. `isDistrusted`: the node's certificate was
+   * rejected, and the client has no other CA to try.
    */
   readonly onEnded?: (address: string, isDistrusted: boolean) => void;
 }
@@ -32,7 +32,7 @@ export interface WebSocketClientOptions {
 const closeTimeoutMs = 250;
 /** A close frame carries at most 123 bytes of reason. */
 const closeReasonCharactersMax = 120;
-/** Of what a node answers that refuses the connection, and how long is waited for it. */
+/** Limits on reading the body of an HTTP response that rejects the connection. */
 const refusalBytesMax = 1_024;
 const refusalTimeoutMs = 1_000;
 
@@ -53,7 +53,7 @@ export class WebSocketClient implements ClientNetwork {
     return this.options.credentials?.principal;
   }
 
-  /** Tells who hears of the links. Once, before the first `open`. */
+  /** Sets the handler for link events. Call it once, before the first `open`. */
   attach(handler: ClientNetworkHandler): void {
     this.handler = handler;
   }
@@ -71,7 +71,7 @@ export class WebSocketClient implements ClientNetwork {
         followRedirects: false,
         generateMask: masks.generate,
         ...(holdsProcess ? {} : { finishRequest: endUnheld }),
-        // With it neither an agent nor a cache of sessions is used. The types of ws know another form of it.
+        // This bypasses the agent and its TLS session cache. The types of ws declare a different signature.
         ...(dial === undefined ? {} : { createConnection: dial.open.bind(dial) as never }),
       } as WebSocket.ClientOptions);
     } catch (error) {
@@ -172,8 +172,8 @@ function endUnheld(request: Parameters<NonNullable<WebSocket.ClientOptions['fini
 }
 
 /**
- * Why a server does not open the connection: a node that refuses somebody says in one line what is wrong.
- * `done` may be called again, with less.
+ * Reads why a server rejected the upgrade; a node gives a one-line reason. `done` may be called more than
+ * once, and the first call counts.
  */
 function readRefusal(
   { status, isNode }: { readonly status: number; readonly isNode: boolean },
@@ -203,13 +203,13 @@ function wordsOf(error: NodeJS.ErrnoException): string {
   return tlsFaultOf(error) ?? (message === '' ? (code ?? 'connection failed') : message);
 }
 
-/** Why the connection was not opened. A server that is something else says so in many ways. */
+/** Describes why a dial failed. Servers that are not kvorum nodes fail in many different ways. */
 function dialFaultOf(error: NodeJS.ErrnoException, isSecure: boolean): string {
   const words = wordsOf(error);
   const isHandshake = error.code?.startsWith('HPE_') === true || /Sec-WebSocket|[Uu]pgrade/.test(words);
   if (isHandshake) return `not a kvorum node: it does not answer as a WebSocket server (${words})`;
   if (words !== 'socket hang up') return words;
-  // Who speaks TLS hangs up without a word on somebody who does not.
+  // A TLS server silently closes a plaintext connection.
   const other = isSecure ? 'one' : 'one that speaks TLS (wss://), or one';
   return `closed the connection before it greeted: not a kvorum node, or ${other} that is stopping`;
 }

@@ -19,12 +19,12 @@ export interface Party {
   readonly parties: number;
   /** Fail unless this arrival completes the barrier. */
   readonly once: boolean;
-  /** The party's key goes with it. */
+  /** The lease of the party's key. */
   readonly lease: LeaseState;
   readonly patience: Patience;
 }
 
-/** Resolves when so many stand at the barrier, this one included. */
+/** Resolves when `parties` parties have arrived, including this one. */
 export async function awaitParties(party: Party): Promise<void> {
   const { kv, name, parties, lease, patience } = party;
   const prefix = `${name}/`;
@@ -71,7 +71,7 @@ async function* changesAfter(
   }
 }
 
-/** Who is there at the moment at which this one comes. */
+/** Writes this party's key and returns the parties present at that revision. */
 async function arrive(kv: Party['kv'], prefix: string, lease: LeaseState): Promise<LineState> {
   const put = { put: `${prefix}${lease.id.toString(16)}`, value: '', lease };
   try {
@@ -81,7 +81,7 @@ async function arrive(kv: Party['kv'], prefix: string, lease: LeaseState): Promi
     if (KvorumError.is(error, 'RESULT_GONE')) return lookAt(kv, prefix, { keysOnly: true });
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   }
-  // There is more under the name, of whatever kind, than a transaction may read.
+  // There are more keys under the name than a transaction may read.
   const { revision } = await commit(kv, { success: [put] });
   return lookAt(kv, prefix, { revision, keysOnly: true });
 }

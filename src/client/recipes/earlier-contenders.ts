@@ -1,6 +1,6 @@
-// Two ways to find the contenders before a token without reading the whole line. Keys sort by lease id, not by
-// arrival, so no range selects them. Both results may include contenders that have left since, but never omit
-// one that is still there.
+// Two ways to find the contenders before a token without reading the whole wait queue. Keys sort by lease id,
+// not by arrival, so no range selects them. Both results may include contenders that have left since, but
+// never omit one that is still there.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -13,7 +13,7 @@ import { seenThrough } from './see-through.js';
 const hexDigits = [...'0123456789abcdef'];
 /** Lease ids have at most 14 digits, so the search must not go deeper. */
 const searchDepthMax = 13;
-/** If the search needs more requests, reading the line is cheaper. */
+/** If the search needs more requests, reading the whole wait queue is cheaper. */
 const searchRequestsMax = 24;
 
 /**
@@ -48,8 +48,9 @@ export async function arrivedBetween(
 }
 
 /**
- * All contenders with a token below `below`. It splits the keys by the digits of their lease ids and reads only
- * the parts that hold an older key, so a few old holders are found in a long line in a few requests.
+ * All contenders with a token below `below`. It splits the keys by the digits of their lease ids and reads
+ * only the parts that hold an older key, so a few old holders are found in a long wait queue in a few
+ * requests.
  */
 export async function olderThan(
   kv: LineCalls,

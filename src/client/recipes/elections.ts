@@ -1,5 +1,5 @@
-// Elections: a lock whose key says who the leader is. Whoever is elected leads until its lease ends or its
-// work is done; everybody else can see who that is.
+// Leader election: a lock whose key identifies the leader. The winner leads until its lease ends or its
+// function returns, and other clients can observe the current leader.
 
 import { KvorumError } from '../../base/errors.js';
 import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
@@ -15,7 +15,7 @@ import type { Locks } from './locks.js';
 import { seenThrough } from './see-through.js';
 import type { Leader, LeadFunction } from './types.js';
 
-/** What is wanted, as it was checked. */
+/** The validated options of `lead`. */
 export interface Candidacy {
   readonly name: string;
   readonly ttlMs: number;
@@ -23,7 +23,7 @@ export interface Candidacy {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Runs `fn` in each term of this candidate, until it has ended within one. */
+/** Runs `fn` each time this candidate is elected, until it finishes within one term. */
 export async function lead<T>(
   locks: Locks,
   holders: Holders,
@@ -45,17 +45,19 @@ export async function lead<T>(
     new KvorumError('ABORTED', `the candidacy for ${name} was aborted`, { cause });
   for (let isAgain = false; ; isAgain = true) {
     const term = await locks.stand(wish, isAgain);
-    // An abort only tells the function to stop. The key stays, and its lease is renewed, until it has returned.
+    // An abort only signals the function to stop. The key stays, and its lease is renewed, until it has
+    // returned.
     const stop = { cancel: (cause: unknown): void => term.lose(aborted(cause)) };
     if (signal !== undefined) listenTo(signal, stop);
     try {
-      // Since it was elected others have had their turn, and `stop` hears of no abort before it listened.
+      // Other tasks have run since the election, and `stop` misses an abort that came before it was
+      // registered.
       if (!isAborted(signal) && term.isHeld) {
         const given = await holders.run(term, () => fn(term));
         if (term.isHeld) return given;
       }
     } catch (error) {
-      // What it was doing ended with its term.
+      // If the term was lost, the error is treated as a result of that.
       if (term.isHeld) throw error;
     } finally {
       if (signal !== undefined) stopListening(signal, stop);
@@ -77,7 +79,7 @@ interface Observer {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Each leader from the one of now on, and `undefined` when there is none. */
+/** Yields the current leader and each later one, or `undefined` while there is none. */
 export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, void, undefined> {
   const returned = new Patience();
   const generator = changesOfLeader(observer, returned);
@@ -94,7 +96,7 @@ async function* changesOfLeader(
   observer: Observer,
   patience: Patience,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
-  /** Of the leader that was reported last; 0: none. */
+  /** The token of the last reported leader; 0 for none. */
   let token: number | undefined;
   try {
     for await (const [first] of statesOf(observer, patience)) {
@@ -167,7 +169,7 @@ async function* poll(
 /** The keys under the name of an election. */
 class Candidates {
   readonly prefix: string;
-  /** Up to where they are known; `undefined` until all have been read once. */
+  /** The position up to which the keys are known; `undefined` until all have been read once. */
   position: WatchPosition | undefined;
   readonly #entries = new Map<string, Leader['entry']>();
 

@@ -1,8 +1,9 @@
-// A line at a name: whoever wants what only some may have writes a key there under a lease, and has it when
-// those who came before have left. The keys are laid out as etcd's recipes do it, `<name>/<lease id in
-// hexadecimal>`, and only keys of exactly that form count, so that names may be parts of each other. Must let
-// nobody have it before the cluster has shown its own key and, at that revision, nobody before it who
-// excludes it; and must leave no key behind that its client does not know of.
+// The wait queue of a lock. Each contender writes a key under a lease, and acquires the lock when the
+// conflicting earlier contenders have left. Keys follow etcd's layout, `<name>/<lease id in hexadecimal>`,
+// and only keys of exactly that form count, so one name may be a prefix of another.
+//
+// A contender acquires only after the cluster has shown its key, and no conflicting earlier key, at one
+// revision. It never leaves a key that its client does not know about.
 
 import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -14,32 +15,32 @@ import type { Patience } from '../patience.js';
 import type { PutStep, Transaction } from '../transactions/types.js';
 import { isUncertain, seenThrough, seeThrough } from './see-through.js';
 
-/** Who stands in line. */
+/** A holder of or waiter for a lock. */
 export interface Contender {
   readonly key: string;
-  /** Its place: smaller ones came before. */
+  /** The fencing token, which orders contenders by arrival. */
   readonly token: Revision;
   readonly entry: Entry;
 }
 
-/** A line as it was at a revision. */
+/** A wait queue at one revision. */
 export interface LineState {
-  /** The first one first. */
+  /** Oldest first. */
   readonly contenders: readonly Contender[];
   readonly revision: Revision;
 }
 
-/** What is asked of the cluster. */
+/** The client calls that a wait queue needs. */
 export type LineCalls = Pick<Kvorum, 'txn' | 'delete' | 'range' | 'watch' | 'changesSince'>;
 
-/** A place that was taken. */
+/** A contender's position in the wait queue. */
 export interface Place {
   readonly token: Revision;
   /** Some of the contenders at that revision, or all of them; `undefined`: none were read. */
   readonly sample?: { readonly contenders: readonly Contender[]; readonly isComplete: boolean };
 }
 
-/** How a contender enters the line and waits in it. */
+/** How a contender enters the wait queue and waits in it. */
 export interface Entrance {
   readonly value: BytesLike;
   /** How many keys under the name are read on entry; 0: none. */
@@ -48,7 +49,7 @@ export interface Entrance {
   awaitTurn(place: Place): Promise<void>;
 }
 
-/** No place was taken: its key was there already. */
+/** The contender did not enter, because its key already existed. */
 interface Occupied {
   readonly earlier: Entry | undefined;
 }
@@ -61,7 +62,7 @@ export class Line {
   readonly key: string;
   #entering: Promise<unknown> | undefined;
 
-  /** `granted`: resolves when it is known whether there is such a lease; without one, its signal aborts. */
+  /** `granted` resolves when the lease's grant completes. If the grant failed, the lease's signal aborts. */
   constructor(kv: LineCalls, name: string, lease: LeaseState, granted: Promise<unknown> = Promise.resolve()) {
     this.#kv = kv;
     this.#prefix = `${name}/`;
@@ -71,20 +72,20 @@ export class Line {
   }
 
   /**
-   * Settles when the last `wait` has entered or failed to, which may be long after it was given up. Until
-   * then it deletes whatever it finds at its key: nobody else may wait by that key.
+   * Settles when the last `wait` has entered or failed to, possibly long after it was abandoned. Until then
+   * that attempt deletes whatever it finds at its key, so no other task may use the key.
    */
   get entering(): Promise<unknown> | undefined {
     return this.#entering;
   }
 
-  /** Resolves with the token when it has what it is in line for. What fails has left the line, or will. */
+  /** Resolves with the token once the lock is acquired. On failure the key is deleted, now or later. */
   async wait(entrance: Entrance, patience: Patience): Promise<Revision> {
     const entering = this.#enter(entrance);
     this.#entering = entering;
     try {
       const place = await patience.race(entering);
-      // Its id could be that of somebody else's lease.
+      // Until the grant succeeds, the id could belong to another client's lease.
       await patience.race(this.#granted);
       await entrance.awaitTurn(place);
       return place.token;
@@ -95,8 +96,8 @@ export class Line {
   }
 
   /**
-   * Does nothing to a later stay in line by the same lease. Resolves with false if the key was certainly gone
-   * already.
+   * Deletes the key, unless a later attempt with the same lease recreated it. Resolves with false if the key
+   * was certainly gone already.
    */
   async leave(token: Revision): Promise<boolean> {
     const { key } = this;
@@ -120,17 +121,17 @@ export class Line {
       try {
         const found = await (readsNothing ? this.#enterUnseen(value) : this.#enterAndLook(value, sampleSize));
         if ('token' in found) return found;
-        // Of an earlier stay, which is about to be deleted. To take it over would be to lose it with that.
+        // The key is from an earlier attempt and is about to be deleted, so reusing it would lose the lock.
         if (found.earlier !== undefined) await this.leave(found.earlier.createRevision);
       } catch (error) {
         if (readsNothing || !KvorumError.is(error, 'TOO_LARGE')) throw error;
-        // There is more under the name, of whatever kind, than a transaction may read.
+        // There are more keys under the name than a transaction may read.
         readsNothing = true;
       }
     }
   }
 
-  /** Most locks are free: then there is nothing to be read for the answer, which takes half as long. */
+  /** Most locks are free. In that case the transaction reads nothing, which halves its time. */
   async #enterAndLook(value: BytesLike, limit: number): Promise<Place | Occupied> {
     const key = this.key;
     const prefix = this.#prefix;
@@ -168,7 +169,7 @@ export class Line {
   }
 }
 
-/** Those of the entries that are places in line, the first one first. */
+/** The entries that are contender keys, oldest first. */
 export function contendersOf(prefix: string, entries: readonly Entry[]): readonly Contender[] {
   return entries
     .filter((entry) => isPlace(prefix, entry))
@@ -180,7 +181,7 @@ function isPlace(prefix: string, { keyText, leaseId }: Entry): boolean {
   return leaseId > 0 && keyText === `${prefix}${leaseId.toString(16)}`;
 }
 
-/** Page by page, and keeps nothing of whatever else there is under the prefix. */
+/** Reads the wait queue page by page, discarding other keys under the prefix. */
 export async function lookAt(
   kv: Pick<Kvorum, 'range'>,
   prefix: string,
@@ -192,14 +193,14 @@ export async function lookAt(
   return { contenders: contendersOf(prefix, places), revision: range.revision ?? 0 };
 }
 
-/** The error of a write whose guard failed, with who has the lock now where that can be told. */
+/** Adds the lock's current holder, if it can be read, to the error of a write whose guard failed. */
 export async function guardError(
   kv: Pick<Kvorum, 'range'>,
   key: string,
   error: KvorumError,
 ): Promise<KvorumError> {
   const prefix = key.slice(0, key.lastIndexOf('/') + 1);
-  // The claim of a job, or whichever key, may be a guard as well.
+  // A guard may also be a job's claim or any other key.
   if (prefix === '' || !leaseIdPattern.test(key.slice(prefix.length))) return error;
   const state = await lookAt(kv, prefix, { keysOnly: true, timeoutMs: lookMs }).catch(() => undefined);
   if (state === undefined) return error;
@@ -208,7 +209,7 @@ export async function guardError(
   return new KvorumError('GUARD_FAILED', `${error.message}; ${now}`, { details: { token } });
 }
 
-/** The write has failed already: who has the lock is told if that is quick. */
+/** The write has already failed, so looking up the holder must be quick. */
 const lookMs = 1_000;
 /** 1 .. 2^53-1 in hexadecimal. */
 const leaseIdPattern = /^[1-9a-f][0-9a-f]{0,13}$/;

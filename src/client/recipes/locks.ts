@@ -1,4 +1,5 @@
-// Locks, shared locks and semaphores: one line, and what each asks of those who came before.
+// Exclusive locks, shared locks and semaphores. All use one wait queue, and differ in which earlier
+// contenders block a waiter.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -17,12 +18,12 @@ import { Turns } from './turns.js';
 import type { Lock } from './types.js';
 import { Waiter } from './waiter.js';
 
-/** What is wanted, as it was checked. */
+/** The validated options of a lock call. */
 export interface LockWish {
   readonly name: string;
   readonly ttlMs: number;
   readonly lease: LeaseState | undefined;
-  /** `undefined`: for as long as it takes. */
+  /** `undefined`: wait indefinitely. */
   readonly waitMs: number | undefined;
   readonly mode: LockMode;
   readonly signal: AbortSignal | undefined;
@@ -36,13 +37,16 @@ export interface Contention extends Omit<LockWish, 'mode'> {
 
 export interface LocksCalls {
   readonly kv: LineCalls;
-  /** Of a call of this client. */
+  /** The client's default call timeout. */
   readonly timeoutMs: number;
-  /** A lease that is being granted. */
+  /** Starts granting a lease and returns it immediately. */
   begin(ttlMs: number): OpenLease;
 }
 
-/** An entering contender reads this many keys beyond its places, which covers a short line in one request. */
+/**
+ * An entering contender reads this many keys beyond its permits, which covers a short wait queue in one
+ * request.
+ */
 const sampleExtra = 3;
 
 export class Locks {
@@ -53,7 +57,7 @@ export class Locks {
   readonly #local = new Map<string, LocalWaiters>();
   /** By their keys: attempts that were given up and are still entering. Each has a write under way. */
   readonly #abandoned = new Map<string, Promise<unknown>>();
-  /** By their keys; no more than the leases of this client may have keys. */
+  /** Held locks by key; bounded by the number of keys that this client's leases may have. */
   readonly #held = new Map<string, OpenLock>();
 
   constructor(engine: ClientEngine, calls: LocksCalls) {
@@ -69,19 +73,19 @@ export class Locks {
     try {
       return await this.take({ ...wish, waitMs: 0 });
     } catch (error) {
-      // A write that nobody answered is late too, under the name of its own operation.
+      // A write without a response also fails with TIMEOUT, but names its own operation.
       if (KvorumError.is(error, 'TIMEOUT') && error.details['operation'] === 'lock') return undefined;
       throw error;
     }
   }
 
-  /** The cluster has refused a write under this guard: if that is a lock of this client, it is lost. */
+  /** Marks a lock of this client as lost after the cluster rejected a write guarded by it. */
   guardFailed({ key, token }: Guard, error: KvorumError): void {
     const lock = this.#held.get(key);
     if (lock?.token === token) lock.lose(error);
   }
 
-  /** `isAgain`: it has stood there before, and an outage is no reason to give up. */
+  /** `isAgain`: the caller has contended before, so it keeps retrying through an outage. */
   async stand(wish: Contention, isAgain = false): Promise<OpenLock> {
     const { name, waitMs, signal } = wish;
     const patience = new Patience();
@@ -96,12 +100,12 @@ export class Locks {
       if (wish.lease !== undefined) return await this.#standWith(wish.lease, wish, patience);
       let hasStood = isAgain;
       for (;;) {
-        // The lease and the place in line are asked for together.
+        // The lease grant and the contender's key are pipelined.
         const lease = this.#calls.begin(wish.ttlMs);
         try {
           return await this.#standWith(lease, wish, patience, lease);
         } catch (error) {
-          // To be seen before the lease is given up.
+          // Evaluate these before the lease is revoked.
           const isLost = !lease.isAlive || KvorumError.is(error, 'LEASE_NOT_FOUND');
           const isOver = patience.end !== undefined || isClosed(lease);
           const ended = lease[Symbol.asyncDispose]();
@@ -135,7 +139,8 @@ export class Locks {
       if (waitMs === 0 && this.#turns.isTaken(line.key) && lease.isAlive) {
         throw heldError(name, 'another task with the same lease came first', { waitMs });
       }
-      // A lease of its own is not granted when nobody answers. One that was given may outlive any outage.
+      // During an outage the grant of the lock's own lease fails. A caller's lease may outlive the outage, so
+      // the call needs a timeout.
       if (waitMs === 0 && own === undefined) {
         const { timeoutMs } = this.#calls;
         patience.endAfter(this.#engine, timeoutMs, () => unansweredError(name, timeoutMs));
@@ -152,13 +157,14 @@ export class Locks {
     }
   }
 
-  /** Tasks that use one lease have one key in line: they take turns. */
+  /** Tasks that share a lease share one key, so a local mutex serializes them. */
   async #inLine(line: Line, wish: Contention, patience: Patience): Promise<Revision> {
     const { key } = line;
     if (this.#turns.isTaken(key)) warnIfNested(wish.name);
     await this.#turns.take(key, patience);
     try {
-      // Not waited for as a turn: whoever only tries would take it for a task that wants the lock.
+      // An abandoned attempt does not hold the mutex, or `tryLock` would mistake it for a task that wants the
+      // lock.
       const abandoned = this.#abandoned.get(key);
       if (abandoned !== undefined) await patience.race(abandoned);
       return await this.#enterAndWait(line, wish, patience);
@@ -197,7 +203,8 @@ export class Locks {
         local.remove(own);
       }
     };
-    // Behind other calls of this client it will sleep, and what it could read now would be outdated by then.
+    // It will sleep while earlier calls of this client wait, and anything it read now would be outdated by
+    // then.
     const isBehind = waitMs !== 0 && mode !== 'shared' && local.calls >= placesOf(mode);
     const sampleSize = isBehind ? 0 : placesOf(mode) + sampleExtra;
     this.#local.set(name, local);
@@ -229,7 +236,7 @@ function unansweredError(name: string, timeoutMs: number): KvorumError {
   });
 }
 
-/** Others have the lock, and whoever wanted it waits no longer. */
+/** The error for a caller that stops waiting while others hold the lock. */
 function heldError(name: string, fact: string, details: { waitMs: number; token?: Revision }): KvorumError {
   return new KvorumError('TIMEOUT', `lock ${name}: ${fact}`, {
     details: { operation: 'lock', name, ...details },
@@ -237,8 +244,8 @@ function heldError(name: string, fact: string, details: { waitMs: number; token?
 }
 
 /**
- * Whether somebody goes to the end of the line with another lease: his was lost, or its id was taken, or
- * nobody answers and he has stood in line before. `refusal`: why there was no lease.
+ * Whether to rejoin the wait queue with a new lease: the lease was lost, its id was taken, or the cluster is
+ * unavailable and the caller has queued before. `refusal` is the error of the grant.
  */
 function triesAgain(refusal: KvorumError | undefined, isLost: boolean, hasStood: boolean): boolean {
   if (refusal === undefined) return isLost;

@@ -12,7 +12,7 @@ import type { Lock } from './types.js';
 import { showFields } from '../printable.js';
 
 const defaultReleaseMs = 10_000;
-/** In place of the error that says so: to make one takes 30 µs, and mostly nobody asks for it. */
+/** Stands in for the "released" error, which takes 30 µs to create and is rarely read. */
 const released = Symbol('released');
 
 export class OpenLock implements Lock {
@@ -23,14 +23,14 @@ export class OpenLock implements Lock {
   readonly #line: Line;
   /** The lease, when it is for this lock alone. */
   readonly #own: OpenLease | undefined;
-  /** The next task with this lease has its turn. */
+  /** Lets the next task with this lease proceed. */
   readonly #left: () => void;
-  /** It is not held any more. */
+  /** Called when the lock is no longer held. */
   readonly #ended: () => void;
   readonly #lost = { cancel: (cause: unknown): void => this.#over(cause) };
   /** Why it is not held any more. */
   #end: unknown;
-  /** Made when somebody asks for its signal. */
+  /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
   #release: Promise<void> | undefined;
   /** The release found that the key had been deleted. */
@@ -78,7 +78,8 @@ export class OpenLock implements Lock {
 
   async release(options: CallOptions = {}): Promise<void> {
     const isFirst = this.#release === undefined;
-    // Whoever works under it stops first. `isHeld` looks at the clock, so an expired lease is the reason.
+    // Stop work under the lock first. `isHeld` checks the clock, so an expired lease is reported as the
+    // reason.
     if (this.isHeld) this.#over(released);
     const time = { timeoutMs: options.timeoutMs, signal: options.signal };
     this.#release ??= this.#deleteKey(time);
@@ -109,9 +110,12 @@ export class OpenLock implements Lock {
     return this.isHeld || this.#end === released ? undefined : this.#end;
   }
 
-  /** Aborts the signal. The lease, the turn and, if it still exists, the key last until the release. */
+  /**
+   * Aborts the signal. The lease, the local mutex and, if it still exists, the key are kept until the
+   * release.
+   */
   lose(cause: KvorumError): void {
-    // Looks at the clock first: where the time of its lease is over, that is the reason.
+    // `isHeld` checks the clock first, so an expired lease takes precedence as the reason.
     if (this.isHeld) this.#over(cause);
   }
 

@@ -1,5 +1,5 @@
-// What callers coordinate with, in one place: arguments are checked here, and each recipe gets what it asks
-// of the cluster.
+// Entry points for locks, elections, barriers and queues. Validates arguments and gives each recipe the
+// client calls that it needs.
 
 import { fromByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -43,7 +43,7 @@ export class Recipes {
   /** By TTL and queue name, while they have calls, jobs or a lease. */
   readonly #dispatchers = new Map<string, Dispatcher>();
 
-  /** `timeoutMs`: of a call of this client. */
+  /** `timeoutMs` is the client's default call timeout. */
   constructor(kv: Kvorum, engine: ClientEngine, leases: Leases, timeoutMs: number) {
     this.#kv = kv;
     this.#engine = engine;
@@ -125,7 +125,7 @@ export class Recipes {
     return new OpenQueue(calls, name);
   }
 
-  /** Ends the lock that the guard names, if this client holds it; gives the error of the write. */
+  /** Marks the guard's lock as lost if this client holds it, and returns the error for the write. */
   guardFailed(guard: Guard, error: KvorumError): Promise<KvorumError> {
     const key = decoder.decode(fromByteString(guard.key));
     this.#locks.guardFailed({ key, token: guard.createRevision }, error);
@@ -134,7 +134,7 @@ export class Recipes {
 
   #wishOf(name: string, options: LockOptions): LockWish {
     const wish = lockWishOf(name, options);
-    // Who uses one lease has one key in line, and only within one client do they take turns with it.
+    // Tasks that share a lease share one key, and can be serialized only within one client.
     if (wish.lease === undefined || this.#leases.owns(wish.lease)) return wish;
     throw check.invalid('lease must be what kv.lease of this client gives, not that of another client');
   }
@@ -168,7 +168,7 @@ export class Recipes {
   }
 }
 
-/** Of the write that grants a lease. */
+/** The timeout for granting a lease. */
 function timeOf(ttlMs: number): { timeoutMs: number } {
   return { timeoutMs: Math.min(Math.max(ttlMs, defaultCallTimeoutMs), timeoutMsMax) };
 }

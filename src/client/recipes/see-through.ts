@@ -1,5 +1,5 @@
-// What a recipe has sent is followed up for as long as it takes, whoever still waits: a key that came into
-// being after its client had given up, or stayed after it had left, would hold up everybody.
+// Retries a recipe's writes until their outcome is known, even if the caller has given up. A key that
+// appeared after its client gave up, or remained after a release, would block all other contenders.
 
 import { KvorumError } from '../../base/errors.js';
 import { timeoutMsMax } from '../../wire/limits.js';
@@ -10,8 +10,8 @@ import type { Transaction, TransactionResult } from '../transactions/types.js';
 export const seenThrough = { timeoutMs: timeoutMsMax };
 
 /**
- * Sends the transaction again where even that leaves open what became of it, so it must tell by itself
- * whether it has taken effect before. Ends with the lease: the keys that it is about go with that.
+ * Retries the transaction while its outcome is unknown, so it must detect its own earlier success. Stops when
+ * the lease ends, because the lease's keys are then deleted.
  */
 export async function seeThrough(
   kv: Pick<Kvorum, 'txn'>,
@@ -27,7 +27,7 @@ export async function seeThrough(
   }
 }
 
-/** Whether it is open what became of a write under the lease, and still matters. */
+/** Whether the outcome of a write under the lease is unknown and still matters. */
 export function isUncertain(error: unknown, lease: LeaseState): boolean {
   return KvorumError.is(error) && error.outcome !== 'none' && error.code !== 'CLOSED' && lease.isAlive;
 }

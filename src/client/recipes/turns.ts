@@ -1,16 +1,16 @@
-// Tasks of one client that must not do something at the same time, in the order in which they came.
+// A FIFO mutex per name, for the tasks of one client.
 
 import type { Patience } from '../patience.js';
 
 export class Turns {
-  /** Of each name that somebody has, those who wait for it. */
+  /** The waiters for each name that is locked. */
   readonly #lines = new Map<string, (() => void)[]>();
 
   isTaken(name: string): boolean {
     return this.#lines.has(name);
   }
 
-  /** Resolves when it is the caller's turn, which lasts until `leave`. */
+  /** Resolves when the caller holds the mutex, which it does until `leave`. */
   async take(name: string, patience: Patience): Promise<void> {
     const line = this.#lines.get(name);
     if (line === undefined) {
@@ -27,7 +27,7 @@ export class Turns {
     } catch (error) {
       const at = line.indexOf(next);
       if (at >= 0) line.splice(at, 1);
-      // It came in the same moment.
+      // The mutex was handed over just as the wait was cancelled.
       else this.leave(name);
       throw error;
     }

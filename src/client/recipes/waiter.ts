@@ -1,4 +1,4 @@
-// One contender's wait for its turn. It follows only the nearest contenders that block it: one for a lock,
+// One contender's wait for the lock. It follows only the nearest contenders that block it: one for a lock,
 // `places` for a semaphore. It cannot acquire before one of those has left, so no other release wakes it.
 //
 // Invariant: every existing contender that conflicts with this one and has a token in `floor` .. `token - 1`
@@ -31,7 +31,9 @@ export interface WaiterOptions {
 
 /** History is read backwards in growing windows, up to this many revisions each. */
 const windowRevisionsMax = 16_384;
-/** A watch names at most so many keys, of so many characters together; otherwise it follows the prefix. */
+/**
+ * Limits on the number and total length of the keys that a watch names; beyond them it watches the prefix.
+ */
 const watchedKeysMax = 64;
 const watchedCharactersMax = 10_000;
 

@@ -1,11 +1,11 @@
-// What callers of locks and elections give, checked.
+// Validates the options of locks and elections.
 
 import * as check from '../arguments.js';
 import type { LeadOptions, LockOptions } from '../options.js';
 import type { Candidacy } from './elections.js';
 import type { LockWish } from './locks.js';
 
-/** Long enough for a leader that is cut off, or a disk that hangs, to be replaced within it. */
+/** Long enough to replace a leader that is partitioned or has a hung disk. */
 export const defaultTtlMs = 15_000;
 
 export function lockWishOf(name: unknown, options: LockOptions): LockWish {

@@ -27,7 +27,7 @@ import type { LeasedStep, RangeStep, TransactionFunction, TransactionScope } fro
 
 /** The requests of a transaction. `timeoutMs` is the time that it has left. */
 export interface TransactCalls {
-  /** `revision` 0: the newest there is. */
+  /** `revision` 0 reads the newest revision. */
   get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetAnswer>;
   range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeAnswer>;
   commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionAnswer>;
@@ -45,7 +45,7 @@ interface Call {
   timedOut(): KvorumError;
 }
 
-/** A key that is not what it was when it was read. */
+/** A key that changed after it was read. */
 export interface Changed {
   readonly key: string;
   readonly readRevision: Revision;
@@ -67,7 +67,7 @@ type State = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited';
 
 export class Attempt implements TransactionScope {
   private readonly call: Call;
-  /** What everything is read at; known once the first read is answered. */
+  /** The revision of all reads; set by the first response. */
   private pinned: Revision | undefined;
   /** The modRevision of each key as it was read; 0: it did not exist. */
   private readonly keysRead = new Map<ByteString, Revision>();
@@ -81,7 +81,7 @@ export class Attempt implements TransactionScope {
   private isExpired = false;
   /** The function threw during a read. That work may keep reading: nothing may be there to handle a rejection. */
   private hasLeftoverWork = false;
-  /** History was compacted beyond the revision that is read: nothing more is known of it. */
+  /** The pinned revision was compacted, so it can no longer be read. */
   private isOvertaken = false;
 
   constructor(call: Call) {
@@ -97,7 +97,7 @@ export class Attempt implements TransactionScope {
     this.isExpired = true;
   }
 
-  /** `undefined`: what it reads is known no more, so that it has to begin again. */
+  /** Returns `undefined` if the pinned revision was compacted and the attempt must restart. */
   async run<T>(fn: TransactionFunction<T>, isLast: boolean): Promise<{ readonly result: T } | undefined> {
     let result: T;
     try {
@@ -193,7 +193,7 @@ export class Attempt implements TransactionScope {
   /** `isLast`: a conflict is reported to the caller, so the commit asks which keys have changed. */
   async commit(isLast: boolean): Promise<Commit> {
     const timeLeftMs = this.timeLeftMs();
-    // What only read saw one moment, and nothing has to hold any longer.
+    // A read-only attempt saw one snapshot and needs no validation.
     if (this.written.size === 0) return { revision: this.pinned ?? 0 };
     const compare: Compare[] = [];
     for (const [of, number] of this.keysRead)
@@ -247,7 +247,7 @@ export class Attempt implements TransactionScope {
         throw new KvorumError('TOO_LARGE', message);
       }
       if (isWhole || records.length >= query.limit) {
-        // Behind the last one that was seen, others may write what they want.
+        // Only the part that was read must stay unchanged; writes beyond the last key are no conflict.
         if (isWhole) this.spansRead.push({ start: query.start, end: query.end });
         else if (query.reverse) this.spansRead.push({ start: last, end: query.end });
         else this.spansRead.push({ start: query.start, end: `${last}\x00` });
@@ -259,9 +259,9 @@ export class Attempt implements TransactionScope {
   }
 
   /**
-   * The first answer tells the revision of all reads. Those that were asked meanwhile count when they would
-   * have been the same there. `undefined`: that was before the first write, when there was nothing, and the
-   * cluster would take it for the newest.
+   * Reads at the pinned revision, which the first response sets. A concurrent first read is kept if its
+   * result would be the same at that revision. Returns `undefined` if the pinned revision is 0: the store was
+   * empty, and the cluster would interpret 0 as the newest revision.
    */
   private async atPinned<Answer extends { readonly revision: Revision }>(
     read: (revision: Revision) => Promise<Answer>,

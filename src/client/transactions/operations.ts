@@ -1,6 +1,5 @@
-// Transactions of callers as operations, and their answers as callers read them. Every object is looked at
-// field by field: a compare with a misspelt name must not become one that always holds. Errors name the
-// place.
+// Converts callers' transactions to operations, and responses to results. Every field is validated, so that a
+// misspelled compare cannot become one that always holds. Errors name the path of the invalid field.
 
 import { assertNever } from '../../base/assert.js';
 import { toBytes, type ByteString } from '../../base/bytes.js';
@@ -51,7 +50,7 @@ const compareNames = namesOf<CompareOptions>({
   modRevision: true,
   leaseId: true,
 });
-/** What any step may say. */
+/** The fields of all step kinds. */
 type AnyStep = Partial<
   Omit<PutStep, 'value'> &
     DeleteStep &
@@ -82,7 +81,7 @@ const stepNames = namesOf<AnyStep>({
   range: true,
   transaction: true,
 });
-/** Of each step, by the field that says what it is about: the others that it may have. */
+/** For each step kind, the other fields that it allows. */
 const stepKinds = {
   put: ['value', 'previous', 'lease', 'ttlMs'],
   delete: ['previous'],
@@ -98,7 +97,7 @@ const stepKinds = {
 type StepKind = keyof typeof stepKinds;
 const stepKindNames = Object.keys(stepKinds) as StepKind[];
 
-/** Gets that only tell what the step after them has replaced: callers see them as a part of that. */
+/** Gets that were inserted for `previous`. Callers see their result as part of the following step's. */
 const looksBack = new WeakSet<Operation>();
 const rangeNames = namesOf<RangeStep['range']>({
   prefix: true,
@@ -111,7 +110,7 @@ const rangeNames = namesOf<RangeStep['range']>({
 const relations: readonly Relation[] = ['=', '!=', '<', '>'];
 const numberFields = ['version', 'createRevision', 'modRevision', 'leaseId'] as const;
 
-/** `name`: where it stands, for messages. */
+/** `name` is the transaction's path, for error messages. */
 export function transactionOf(given: Transaction, name = 'the transaction', depth = 1): TransactionOperation {
   // Checked on the way down: a transaction may contain itself.
   const tooDeep = depthTooLarge(depth);
@@ -153,7 +152,7 @@ export function getsOf(keys: unknown): TransactionOperation {
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
-/** What the steps gave that were done. */
+/** The results of the steps that were executed. */
 export function outcomeOf(operation: TransactionOperation, answer: TransactionAnswer): TransactionOutcome {
   const { path } = answer;
   let reached = 0;
@@ -198,7 +197,7 @@ export function outcomeOf(operation: TransactionOperation, answer: TransactionAn
   return follow(operation);
 }
 
-/** Of a transaction that took effect. */
+/** Throws for a transaction that took effect but whose response lacks step results. */
 function missing({ results, revision, path }: TransactionAnswer): never {
   if (results.length > 0) throw new KvorumError('PROTOCOL', 'the answer tells of fewer steps than were done');
   const succeeded = path.charCodeAt(0) === 1;
@@ -210,7 +209,7 @@ function missing({ results, revision, path }: TransactionAnswer): never {
   });
 }
 
-/** Whether some way through it writes: else it is a read. */
+/** Whether any branch writes; otherwise the transaction is a read. */
 export function writes({ success, failure }: TransactionOperation): boolean {
   return success.some(isWriting) || failure.some(isWriting);
 }
@@ -303,7 +302,7 @@ function stampedPrefixOf(given: unknown, name: string): ByteString {
   });
 }
 
-/** A number as the store keeps it: text. */
+/** Encodes an integer as the store does, as decimal text. */
 export function integerOf(given: unknown, name: string): Uint8Array {
   const isInteger = typeof given === 'bigint' || Number.isSafeInteger(given);
   const text = isInteger ? String(given) : '';
@@ -355,7 +354,7 @@ function comparedOf({ key, prefix, start, end }: CompareOptions, name: string): 
   return isRange ? check.rangeOf({ prefix, start, end }) : check.keyOf(key, `key in ${name}`);
 }
 
-/** A value alone must be equal. */
+/** A bare value means equality. */
 function relationOf<T>(given: unknown, isValue: (one: unknown) => one is T, name: string): [Relation, T] {
   if (isValue(given)) return ['=', given];
   const entries = typeof given === 'object' && given !== null ? Object.entries(given) : [];
@@ -375,7 +374,7 @@ function relationOf<T>(given: unknown, isValue: (one: unknown) => one is T, name
 
 function listOf(given: unknown, name: string): readonly unknown[] {
   if (given === undefined) return [];
-  // Holes in it are looked at too, and refused.
+  // `Array.from` turns holes into `undefined`, so that they are rejected.
   if (check.isArray(given)) return Array.from(given);
   throw check.invalid(`${name} must be an array, not ${check.shown(given)}`);
 }

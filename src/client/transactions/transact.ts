@@ -53,7 +53,7 @@ function uncommitted(code: 'ABORTED' | 'TIMEOUT' | 'CLOSED', reason: string, cau
   return new KvorumError(code, `transact: ${reason}; nothing was changed`, { details, cause });
 }
 
-/** Resolves after up to `msMax`. */
+/** Resolves after a random time of up to `msMax`. */
 function pauseFor(engine: ClientEngine, msMax: number): Promise<void> {
   return new Promise((resolve) => {
     engine.beginWait();

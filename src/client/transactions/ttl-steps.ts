@@ -5,10 +5,10 @@ import type { LeaseId, TransactionOperation, TransactionStep } from '../../kv/co
 import * as check from '../arguments.js';
 import type { LeasedStep } from './types.js';
 
-/** What ends a key's life. */
+/** The lease or TTL of a key. */
 export type Expiry = { readonly leaseId: LeaseId } | { readonly ttlMs: number };
 
-/** `step`: where the options stand, for messages. */
+/** `step` is the step's path, for error messages. */
 export function expiryOf({ lease, ttlMs }: LeasedStep, step?: string): Expiry | undefined {
   if (lease === undefined && ttlMs === undefined) return undefined;
   const where = step === undefined ? '' : ` in ${step}`;

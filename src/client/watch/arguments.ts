@@ -1,4 +1,4 @@
-// Checks of what callers of watches give, as in `../arguments.ts`.
+// Validates the arguments of watches, as `../arguments.ts` does for other calls.
 
 import { KvorumError } from '../../base/errors.js';
 import type { KeySpan } from '../../kv/commands.js';
@@ -44,7 +44,7 @@ export function queryOf(options: WatchOptions): WatchQuery {
   return query;
 }
 
-/** Throws TOO_LARGE when a stream cannot take it, wherever the watch has to go on later. */
+/** Throws TOO_LARGE if the query could exceed a stream's argument limit at any resume position. */
 function checkSize(query: WatchQuery): void {
   const furthest = { from: 'place', revision: Number.MAX_SAFE_INTEGER, sub: subMax } as const;
   const bytes = encodeWatchRequest({ ...query, ...furthest }).length;

@@ -1,4 +1,4 @@
-// Changes for those who ask for them: what a watch gives, in the same order, as pages.
+// `changesSince`: the events of a watch, in the same order, read as pages.
 
 import type { ChangesAnswer } from '../../wire/clients/answers.js';
 import { subMax } from '../../wire/limits.js';
@@ -9,10 +9,11 @@ import type { ChangesSinceOptions } from '../options.js';
 import { positionOf, rangesOf } from './arguments.js';
 import { WatchEvent, type ChangesPage } from './types.js';
 
-/** Of a call that names no limit. */
 const limitDefault = 1_000;
 
-/** What is to be asked, beside the revision: `position` and `options` as they were given. */
+/**
+ * Validates the caller's `position` and `options`, and returns the request fields other than the revision.
+ */
 export function changesAfter(
   position: unknown,
   options: ChangesSinceOptions,

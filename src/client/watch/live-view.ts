@@ -1,7 +1,6 @@
-// What a range holds, kept up to date: entries by key, as the store had them at one revision, which moves
-// on. Whole revisions are taken over at once, so nobody sees half a transaction; where history is gone, what
-// there is replaces what there was, and readers are told the difference. Must never show two revisions at
-// once.
+// A live view: a local copy of a range, kept up to date by a watch. Whole revisions are applied atomically,
+// so readers never see half a transaction or a mix of two revisions. After a compaction, a resync replaces
+// the entries and readers get the difference.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -18,7 +17,7 @@ import { showFields } from '../printable.js';
 
 type Before = ReadonlyMap<ByteString, Entry | undefined>;
 
-/** Somebody who waits for a revision, or for the end. */
+/** A caller that waits for a revision or for the view to end. */
 interface Waiter {
   readonly revision: Revision;
   readonly done: (error: KvorumError | undefined) => void;
@@ -31,17 +30,17 @@ export class OpenLiveView implements LiveView {
   readonly #feeds = new Set<Feed>();
   readonly #waiters = new Set<Waiter>();
   #entries = new Map<ByteString, Entry>();
-  /** Ascending; made when it is asked for. */
+  /** Sorted by key; built on demand. */
   #sorted: readonly Entry[] | undefined;
   #revision: Revision = 0;
-  /** The first set is there. */
+  /** The initial snapshot has arrived. */
   #isFilled = false;
-  /** Of the revision, or the set, that is arriving. */
+  /** Events of the revision or snapshot that is still incomplete. */
   #arriving: WatchEvent[] = [];
   #error: KvorumError | undefined;
   #isExcluded: ((entry: Entry) => boolean) | undefined;
 
-  /** `timeoutMs`: of a call that names none. */
+  /** `timeoutMs` is the default call timeout. */
   constructor(engine: ClientEngine, query: WatchQuery, timeoutMs: number) {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
@@ -95,7 +94,7 @@ export class OpenLiveView implements LiveView {
     for (const [key, entry] of this.#entries) if (isExcluded(entry)) this.#entries.delete(key);
   }
 
-  /** Resolves when the first set is there. */
+  /** Resolves when the initial snapshot has arrived. */
   filled(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return this.#until(0, timeoutMs, signal, () => {
       const fact = `live: no node gave the entries within ${timeoutMs} ms (${this.#engine.describe()})`;
@@ -184,7 +183,7 @@ export class OpenLiveView implements LiveView {
     for (const waiter of [...this.#waiters]) if (waiter.revision <= revision) waiter.done(undefined);
   }
 
-  /** What the keys are now, where that is not what they were. */
+  /** The events for the keys that differ from `before`. */
   #changesSince(before: Before): LiveChanges | undefined {
     const revision = this.#revision;
     const events: WatchEvent[] = [];
@@ -208,7 +207,10 @@ export class OpenLiveView implements LiveView {
   }
 }
 
-/** The changes of a view for one reader: of a slow one no more is kept than what each key was. */
+/**
+ * The changes of a view for one reader. For a slow reader it stores only the last entry seen of each changed
+ * key.
+ */
 class Feed implements AsyncIterableIterator<LiveChanges> {
   readonly #takers: Takers<LiveChanges>;
   readonly #changesSince: (before: Before) => LiveChanges | undefined;
@@ -225,7 +227,7 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
     this.#closed = closed;
   }
 
-  /** `now`: what the keys are. What is again as its reader knows it is forgotten. */
+  /** `now` holds the current entries. A key that is back in the state its reader last saw is dropped. */
   note(before: Before, now: ReadonlyMap<ByteString, Entry>): void {
     for (const [key, entry] of before) {
       const known = this.#before.has(key) ? this.#before.get(key) : entry;
@@ -247,7 +249,7 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
     return Promise.resolve(over);
   }
 
-  /** What was noted before can still be taken. */
+  /** Changes recorded earlier can still be read. */
   end(error: KvorumError | undefined): void {
     this.#closed();
     this.#takers.end(error);

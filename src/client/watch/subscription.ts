@@ -1,6 +1,6 @@
-// The way of a watch through a cluster: a stream from one node, and when that ends another one that goes on
-// exactly behind what has arrived. A node that is silent, or does not know what is newest, is left for
-// another. Must never give a change twice, nor leave one out without a resync.
+// Keeps a watch running across node failures: when a stream ends, a new one resumes exactly after the last
+// change received. A silent or stalled node is replaced by another. A change is never delivered twice, and
+// never skipped without a resync.
 
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
@@ -21,13 +21,13 @@ import { Entry } from '../entry.js';
 import type { WatchPosition } from '../options.js';
 import { WatchEvent, type WatchBatch, type WatchStatus } from './types.js';
 
-/** What is asked of each node; where it begins moves on. */
+/** The request sent to each node; its start position advances. */
 export type WatchQuery = Omit<WatchRequest, 'revision' | 'sub'> & {
   readonly place: WatchPosition;
   readonly readFrom: 'leader' | 'nearest';
 };
 
-/** A batch that has arrived; `from.consumed(bytes)` once it was taken. */
+/** A received batch. Call `from.consumed(bytes)` once it has been read. */
 export interface Arrived {
   readonly batch: WatchBatch;
   readonly bytes: number;
@@ -36,34 +36,34 @@ export interface Arrived {
 
 export interface SubscriptionSink {
   arrived(arrived: Arrived): void;
-  /** Everything behind the revision follows. */
+  /** All changes after this revision will follow. */
   began(revision: Revision): void;
   /** Everything through the revision has arrived, though it may have changed no key of the watch. */
   reached(revision: Revision): void;
-  /** Something that was given has not been taken. */
+  /** Whether a delivered batch is still unread. */
   hasUnread(): boolean;
-  /** Once, as the last call; not after `close`. */
+  /** Called once, last; not called after `close`. */
   ended(error: KvorumError): void;
 }
 
-/** What may be on its way and not taken, bytes of changes; one larger change is allowed. */
+/** Bytes of changes that may be in flight or unread; a single larger change is allowed. */
 export const watchWindowBytes = 262_144;
-/** A node that says nothing for so long is left. */
+/** The watch moves to another node after this much silence. */
 const silenceMsMax = 5_000;
-/** Between two tries: the longest pause, and that before a node is left which is cut off itself. */
+/** The longest pause before reopening a lost stream, and before moving away from a stalled node. */
 const reopenMsMax = 1_000;
 const moveMsMax = 1_000;
-/** Nodes that do not know of watches are asked so often: others may be newer. */
+/** Attempts on nodes that do not support watches, since other nodes may be newer. */
 const strangersMax = 8;
 /**
- * A restore raises revisions by 2^32 or more (kv/saved/writer.ts); a watch sees that less what was written
- * after the backup. To a node it is history that is gone, like any other.
+ * A restore raises revisions by 2^32 or more (kv/saved/writer.ts); a watch sees that jump minus the writes
+ * made after the backup. To a node it looks like any other compaction.
  */
 const restoredLeapMin = 2 ** 31;
 
 /**
- * Whoever has a part of a set begins anew from here: with another set, or, where history was never compacted,
- * with all there was.
+ * The resume position during an incomplete snapshot. Resuming here gives a new snapshot or, if history was
+ * never compacted, all changes.
  */
 const beginning: WatchPosition = { revision: 0 };
 
@@ -88,15 +88,15 @@ export class Subscription {
   private readonly query: WatchQuery;
   private readonly sink: SubscriptionSink;
   private readonly silence: ReturnType<ClientEngine['alarm']>;
-  /** Everything through here has arrived; `undefined` while that depends on where the watch begins. */
+  /** All changes up to this position have arrived; `undefined` until the start position is known. */
   private place: WatchPosition | undefined;
   private state: WatchStatus['state'] = 'catchingUp';
   private stream: StreamHandle | undefined;
-  /** Nodes that were left since one was live. */
+  /** Nodes that were abandoned since the watch was last live. */
   private readonly avoid = new Set<string>();
-  /** The set of entries that is arriving. */
+  /** The snapshot that is arriving. */
   private set: { readonly revision: Revision; isFirst: boolean } | undefined;
-  /** A set has begun, and none was whole since: what was before it does not count any more. */
+  /** Set from the start of a snapshot until one is complete. Meanwhile the earlier position is invalid. */
   private setReason: WatchBatch['reason'];
   private heardMs = 0;
   private failures = 0;
@@ -118,7 +118,10 @@ export class Subscription {
     return { state: this.state, revision: sub === undefined ? revision : revision - 1 };
   }
 
-  /** Of what has arrived, with what changed no key; `undefined` before it is known where the watch begins. */
+  /**
+   * The position received so far, including progress notifications; `undefined` until the start position is
+   * known.
+   */
   get position(): WatchPosition | undefined {
     return this.setReason === undefined ? this.place : beginning;
   }
@@ -138,7 +141,7 @@ export class Subscription {
     this.sink.ended(error);
   }
 
-  // ---- streams, one after the other
+  // ---- opening and replacing streams
 
   private open(): void {
     if (this.isClosed) return;
@@ -178,18 +181,18 @@ export class Subscription {
     this.engine.pause(0, pauseMs, () => this.open());
   }
 
-  /** Goes to another node, if there is one. */
+  /** Moves to another node, if there is one. */
   private move(): void {
     const { stream } = this;
     this.leave(stream?.nodeId);
     this.state = 'stalled';
     stream?.close();
-    // Many watch one node: they do not all come to the next one at once.
+    // Jitter, so that a node's many watchers do not all reach the next node at once.
     this.engine.pause(0, moveMsMax, () => this.open());
   }
 
   private leave(nodeId: string | undefined): void {
-    // When all have been tried it is anybody's turn again.
+    // Once all nodes have been tried, all are eligible again.
     if (this.avoid.size + 1 >= this.engine.nodes().length) this.avoid.clear();
     if (nodeId !== undefined) this.avoid.add(nodeId);
     this.stream = undefined;
@@ -198,13 +201,13 @@ export class Subscription {
 
   private listen(): void {
     const nowMs = this.engine.nowMs();
-    // Whoever does not read has no credit left, and hears nothing for that reason.
+    // A reader that does not read has no credit left, so silence is expected.
     if (this.sink.hasUnread()) this.heardMs = nowMs;
     if (nowMs - this.heardMs >= silenceMsMax) this.move();
     else this.silence.set(this.heardMs + silenceMsMax);
   }
 
-  // ---- what a node says
+  // ---- frames from the node
 
   private receive(payload: Uint8Array, from: StreamHandle): void {
     this.heardMs = this.engine.nowMs();
@@ -218,9 +221,9 @@ export class Subscription {
       if (batch !== undefined) this.sink.arrived({ batch, bytes: 0, from });
       batch = next;
     }
-    // What was only asked for may be still to come: weaker reads would wait for it.
+    // A requested start revision may be in the future. Do not record it, or weaker reads would wait for it.
     if (this.place !== undefined && this.place !== asked) this.engine.sawRevision(this.place.revision);
-    // The last one brings back the credit of all.
+    // The last batch returns the credit for the whole payload.
     if (batch === undefined) from.consumed(payload.length);
     else this.sink.arrived({ batch, bytes: payload.length, from });
   }
@@ -243,7 +246,7 @@ export class Subscription {
         return this.takeChanges(frame);
       case 'resync':
         this.set = { revision: frame.revision, isFirst: true };
-        // One that was cut off is asked for again, and is still for the reason of the first.
+        // An interrupted snapshot is requested again, and keeps its original reason.
         this.setReason ??= frame.reason;
         if (isRestoredSince(this.place, frame.revision)) this.setReason = 'restored';
         this.sink.began(frame.revision);
@@ -293,13 +296,13 @@ export class Subscription {
 
 function eventOf(change: WatchedChange, modRevision: Revision): WatchEvent {
   const { key, value, createRevision, version, leaseId, previous } = change;
-  // Field by field: this is made for every change of every watch.
+  // No spread: this runs for every change of every watch.
   const entry =
     version === 0 ? undefined : new Entry({ key, value, createRevision, modRevision, version, leaseId });
   return new WatchEvent(key, modRevision, entry, previous && new Entry(previous));
 }
 
-/** Who stands at the beginning has seen nothing that a restore could undo. */
+/** A watch at revision 0 has seen nothing that a restore could undo. */
 function isRestoredSince(place: WatchPosition | undefined, revision: Revision): boolean {
   return place !== undefined && place.revision > 0 && revision - place.revision >= restoredLeapMin;
 }

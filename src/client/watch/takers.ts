@@ -1,5 +1,5 @@
-// The waiting end of an iterator: whoever asks for the next value before there is one waits here, in order.
-// Must never leave a wait of the engine without its end.
+// The pending `next` calls of an async iterator, served in order. Every `beginWait` on the engine must be
+// matched by an `endWait`.
 
 import type { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -15,7 +15,7 @@ export class Takers<T> {
   readonly #engine: ClientEngine;
   readonly #waiting: Taker<T>[] = [];
   #isOver = false;
-  /** Told to the first who asks. */
+  /** Delivered only to the first caller. */
   #error: KvorumError | undefined;
 
   constructor(engine: ClientEngine) {
@@ -26,7 +26,7 @@ export class Takers<T> {
     return this.#waiting.length > 0;
   }
 
-  /** There is nothing now: the next value that is given, or the end. */
+  /** Waits for the next value or the end. */
   wait(): Promise<IteratorResult<T, undefined>> {
     const error = this.#error;
     this.#error = undefined;
@@ -36,7 +36,7 @@ export class Takers<T> {
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }
 
-  /** False: nobody waits for it. */
+  /** Returns false if no caller is waiting. */
   give(value: T): boolean {
     const taker = this.#waiting.shift();
     if (taker === undefined) return false;
@@ -45,7 +45,7 @@ export class Takers<T> {
     return true;
   }
 
-  /** No more will be given. What the client itself has closed is no error. */
+  /** Ends the iterator. CLOSED counts as a normal end. */
   end(error: KvorumError | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;

@@ -1,5 +1,5 @@
-// A watch as an iterator: batches wait here until they are taken, and no more of them than the window of the
-// stream. Whoever stops reading stops the node from sending, and nothing else.
+// A watch as an async iterator. It buffers unread batches up to the stream's window, so a reader that stops
+// pauses only its own stream.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -22,16 +22,16 @@ export class OpenWatch implements Watch {
       this.#end(abortedError(cause));
     },
   };
-  /** Those before `#next` were taken. */
+  /** Batches before `#next` have been read. */
   #batches: Arrived[] = [];
   #next = 0;
-  /** Behind what its reader has had; `undefined` until it is known where the watch begins. */
+  /** The position after the last batch read; `undefined` until the start position is known. */
   #taken: WatchPosition | undefined;
-  /** The reader has left with something unread: what has arrived does not count. */
+  /** The reader left with unread batches, so the received position does not apply. */
   #isCut = false;
   #isOver = false;
   #endedWith: KvorumError | undefined;
-  /** Where it begins; `undefined` until a node has said so. */
+  /** The start revision; `undefined` until a node reports it. */
   #begun: Revision | undefined;
   #started: Promise<Revision> | undefined;
   #settleStarted: (() => void) | undefined;
@@ -67,7 +67,7 @@ export class OpenWatch implements Watch {
   }
 
   get position(): WatchPosition | undefined {
-    // With nothing unread, what changed no key of the watch counts too.
+    // With nothing unread, progress notifications count too.
     return this.#isCut || this.#hasUnread ? this.#taken : this.#subscription.position;
   }
 
@@ -75,7 +75,7 @@ export class OpenWatch implements Watch {
     const waiting = this.#batches[this.#next];
     if (waiting === undefined) return this.#takers.wait();
     this.#next++;
-    // Not only when all is read: a reader that is slower than the node never gets there.
+    // Trim before all is read, because a slow reader never drains the buffer.
     if (2 * this.#next >= this.#batches.length) this.#forgetTaken();
     this.#take(waiting);
     return Promise.resolve({ done: false, value: waiting.batch });
@@ -109,7 +109,7 @@ export class OpenWatch implements Watch {
   }
 
   #dropUnread(): void {
-    // `await using` comes here a second time.
+    // `await using` calls this a second time.
     this.#isCut ||= this.#hasUnread;
     this.#batches = [];
     this.#next = 0;
@@ -134,7 +134,7 @@ export class OpenWatch implements Watch {
         settle();
       };
     });
-    // Whoever does not wait for it hears from the loop that it failed.
+    // A caller that does not await this promise gets the error from the iterator.
     promise.catch(() => undefined);
     return promise;
   }

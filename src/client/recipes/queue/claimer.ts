@@ -38,7 +38,7 @@ const pageKeysMin = 32;
 const pageKeysMax = 1_000;
 /** Three ranges of this size stay within what a transaction may read. */
 const pageBytesMax = 600_000;
-/** The clients ahead count as dead if they leave a free item alone for so long. */
+/** The clients ahead count as dead if they leave a free item unclaimed for this long. */
 const overtakeMs = 500;
 
 export class Claimer {
@@ -50,7 +50,7 @@ export class Claimer {
   #skipped = 0;
   /** The last round met another client or had to wait, so the next one starts with its waiting key. */
   #isContended = false;
-  /** The value of a claim is its number, which tells it from other claims under the same lease. */
+  /** The value of a claim is its number, which distinguishes it from other claims under the same lease. */
   #claimCount = 0;
 
   constructor(kv: Pick<Kvorum, 'txn' | 'watch'>, engine: ClientEngine, keys: QueueKeys) {
@@ -150,7 +150,7 @@ export class Claimer {
     if (view.freeCount > view.reserved) return 'ready';
     round.onWaiting();
     const engine = this.#engine;
-    // A follower learns of an item later, and the clients behind this one would take newer items meanwhile.
+    // A follower learns of an item later, and the clients after this one would take newer items meanwhile.
     const { prefix } = this.#keys;
     const watch = this.#kv.watch({ prefix, startAfter: view.revision, keysOnly: true, readFrom: 'leader' });
     let isOverdue = false;

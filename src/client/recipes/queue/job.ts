@@ -63,7 +63,7 @@ export class OpenJob implements Job {
     await this.giveBack().catch(() => void this.#giveBackEventually());
   }
 
-  /** Tells the worker to stop. */
+  /** Signals the worker to stop. */
   abort(reason: unknown): void {
     this.#controller.abort(reason);
   }
