@@ -57,7 +57,7 @@ export function judgeHeld(records: readonly HeldRecord[]): HeldFacts {
   });
   for (const { previous, next, earlyMs } of findEarlyLosses(handovers)) {
     problems.push(
-      `${next.c} had the lock under token ${next.token} while ${previous.c} had it for ${earlyMs} ms more`,
+      `${next.c} acquired the lock with token ${next.token} while ${previous.c} held it for another ${earlyMs} ms`,
     );
   }
   const writes = records.filter((record): record is Write => record.kind === 'write');
@@ -65,7 +65,9 @@ export function judgeHeld(records: readonly HeldRecord[]): HeldFacts {
     rev === undefined ? [] : [{ c, token, revision: rev }],
   );
   for (const { c, token, revision, holder } of findStaleWrites(done)) {
-    problems.push(`${c} wrote revision ${revision} under token ${token}, after ${holder}`);
+    problems.push(
+      `${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holder}`,
+    );
   }
   const refused = writes.filter(({ out }) => out === 'fail').length;
   const terms = held.filter(({ isElected }) => isElected).length;

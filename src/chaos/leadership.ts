@@ -75,8 +75,7 @@ function changeOf(last: Leadership, next: Leadership, told: Told): LeaderChange 
     .map((atNs) => moments.against(last.node, atNs, aftermathNs))
     .find((found) => found.length > 0);
   const said = (): string => saidBy(last.node, Math.max(last.fromNs, ledNs - beforeNs), lostNs, told);
-  const reason =
-    faults === undefined ? `no fault was in the way of ${last.node}; ${said()}` : faultWords(faults);
+  const reason = faults === undefined ? `no fault obstructed ${last.node}; ${said()}` : faultWords(faults);
   return {
     atNs: next.fromNs,
     from: last.node,
@@ -122,8 +121,9 @@ function reasonOfGap(
   }
   const reasons: string[] = [];
   if (blockedNs > 0) {
-    const part = toNs - fromNs - blockedNs < gapNsMin ? '' : `for ${duration(blockedNs / 1e6)} of it `;
-    reasons.push(`${part}no majority could work together: ${faultWords([...blocking])}`);
+    const part =
+      toNs - fromNs - blockedNs < gapNsMin ? '' : `for ${duration(blockedNs / 1e6)} of that time, `;
+    reasons.push(`${part}no quorum was possible: ${faultWords([...blocking])}`);
   }
   const change = changes.find(({ atNs }) => atNs >= toNs);
   if (blockedNs === 0 && change !== undefined) reasons.push(`the leader was lost: ${change.reason}`);
@@ -132,7 +132,7 @@ function reasonOfGap(
     const words = longest(troubles, fromNs, toNs);
     if (words !== undefined) reasons.push(words);
   }
-  return reasons.length === 0 ? 'no node said why' : reasons.join('; ');
+  return reasons.length === 0 ? 'no node reported a reason' : reasons.join('; ');
 }
 
 /** Describes the node's own warning in that period, or that it had none or did not respond. */
@@ -141,8 +141,8 @@ function saidBy(node: string, fromNs: number, toNs: number, { troubles, obstacle
   const words = longest(own, fromNs, toNs);
   if (words !== undefined) return words;
   const silentMs = obstacles.silence(node, fromNs, toNs).freeNs / 1e6;
-  if (silentMs === 0) return 'it said that all was well';
-  return `it gave no answer for ${duration(silentMs)}, as on a machine that is too busy`;
+  if (silentMs === 0) return 'it reported no warning';
+  return `it did not respond for ${duration(silentMs)}, which suggests an overloaded machine`;
 }
 
 /** The warning that was active longest in that period, with the node that reported it. */
@@ -151,7 +151,7 @@ function longest(troubles: ChaosEvidence['troubles'], fromNs: number, toNs: numb
   for (const trouble of troubles) {
     const ns = Math.min(trouble.toNs, toNs) - Math.max(trouble.fromNs, fromNs);
     if (ns < 0 || ns <= (found?.ns ?? -1)) continue;
-    found = { words: `${trouble.node} said: ${trouble.words}`, ns };
+    found = { words: `${trouble.node} reported: ${trouble.words}`, ns };
   }
   return found?.words;
 }

@@ -46,7 +46,7 @@ export function judgeLeased(records: readonly LeasedRecord[], left: readonly str
   return {
     problems: [
       ...written.flatMap((record) => problemsOf(record).map((words) => `lease ${record.name} ${words}`)),
-      ...left.map((key) => `${key} is still there, though nobody keeps its lease`),
+      ...left.map((key) => `${key} still exists although its lease is no longer renewed`),
     ],
     revoked,
     abandoned: written.length - revoked,
@@ -74,13 +74,15 @@ function problemsOf({ looks, afterRevoke = 0, deletion }: LeasedRecord): string[
   for (const { found, isAlive } of looks) {
     if (found === keysOfLease) continue;
     const had = `had ${found} of its ${keysOfLease} keys`;
-    if (isAlive) problems.push(`${had} while it was alive for its holder`);
-    else if (found > 0) problems.push(`${had}, not all or none`);
+    if (isAlive) problems.push(`${had} while its holder considered it alive`);
+    else if (found > 0) problems.push(`${had}, but must have all or none`);
   }
   if (afterRevoke > 0) problems.push(`had ${counted(afterRevoke, 'key')} after it was revoked`);
   if (deletion !== undefined && (deletion.before !== keysOfLease || deletion.after !== 0)) {
     const { revision, before, after } = deletion;
-    problems.push(`did not lose all keys at once: ${before} before revision ${revision}, and ${after} at it`);
+    problems.push(
+      `did not lose its keys atomically: it had ${before} before revision ${revision} and ${after} at that revision`,
+    );
   }
   return problems;
 }

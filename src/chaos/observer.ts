@@ -134,13 +134,13 @@ export class Observer {
   disagreement(): string | undefined {
     const reports = this.nodes.map(({ id }) => ({ id, report: this.latest.get(id) }));
     const missing = reports.filter(({ report }) => report?.reachable !== true);
-    if (missing.length > 0) return `no answer from ${missing.map(({ id }) => id).join(', ')}`;
+    if (missing.length > 0) return `no response from ${missing.map(({ id }) => id).join(', ')}`;
     const busy = reports.filter(({ report }) => report?.state !== 'running');
     if (busy.length > 0) return busy.map(({ id, report }) => `${id} is ${report?.state ?? '?'}`).join(', ');
     if (this.leader === undefined) return 'no leader';
     const states = reports.map(({ report }) => JSON.stringify([report?.stateHashIndex, report?.stateHash]));
-    if (new Set(states).size > 1) return `not at one index: ${this.indexes()}`;
-    if (new Set(reports.map(({ report }) => report?.revision)).size > 1) return 'not at one revision';
+    if (new Set(states).size > 1) return `applied indexes or state hashes differ: ${this.indexes()}`;
+    if (new Set(reports.map(({ report }) => report?.revision)).size > 1) return 'revisions differ';
     return undefined;
   }
 
@@ -236,8 +236,7 @@ export class Observer {
       if (oldest !== undefined) this.hashes.delete(oldest);
     } else if (known.hash !== stateHash) {
       this.complain(
-        `after index ${stateHashIndex} the state of ${known.node} has hash ${known.hash}, ` +
-          `that of ${node} has ${stateHash}`,
+        `state hashes differ at index ${stateHashIndex}: ${known.node} has ${known.hash}, ${node} has ${stateHash}`,
       );
     }
   }

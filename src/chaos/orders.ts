@@ -38,13 +38,13 @@ export interface FinalShelves extends Shelves {
 export function checkOrders(records: readonly OrderRecord[], final: FinalShelves | undefined): string[] {
   const looks = records.flatMap(({ c, call, seen }) => {
     const problem = seen === undefined ? undefined : problemOf(seen);
-    return problem === undefined ? [] : [`${c} saw after ${Math.round(call / 1e6)} ms: ${problem}`];
+    return problem === undefined ? [] : [`${c} read at ${Math.round(call / 1e6)} ms: ${problem}`];
   });
   if (final === undefined) return looks;
   const problem = problemOf(final);
   return [
     ...looks,
-    ...(problem === undefined ? [] : [`in the end: ${problem}`]),
+    ...(problem === undefined ? [] : [`final state: ${problem}`]),
     ...idsThatDiffer(records, final),
   ];
 }
@@ -62,10 +62,10 @@ export function revisionsOf(records: readonly OrderRecord[]): {
 
 function problemOf({ left, orders }: Shelves): string | undefined {
   if (left.length === 0 && orders === 0) return undefined;
-  const words = `${left.join(', ')} pieces left and ${orders} ordered`;
-  if (left.some((pieces) => !(pieces >= 0))) return `${words}: more was sold than there was`;
+  const words = `${left.join(', ')} in stock and ${orders} ordered`;
+  if (left.some((pieces) => !(pieces >= 0))) return `${words}: an item was oversold`;
   const sum = left.reduce((all, pieces) => all + pieces, orders);
-  return sum === piecesInAll ? undefined : `${words}: ${sum} pieces, not ${piecesInAll}`;
+  return sum === piecesInAll ? undefined : `${words}: the total is ${sum}, expected ${piecesInAll}`;
 }
 
 function idsThatDiffer(records: readonly OrderRecord[], { ids }: FinalShelves): string[] {
@@ -77,15 +77,17 @@ function idsThatDiffer(records: readonly OrderRecord[], { ids }: FinalShelves): 
     // A successful cancellation stands, whatever the outcome of a second attempt.
     if (op === 'cancel' && canceled.get(id) !== 'done') canceled.set(id, out);
   }
-  const problems = ids.filter((id) => !ordered.has(id)).map((id) => `nobody ordered ${id}`);
+  const problems = ids
+    .filter((id) => !ordered.has(id))
+    .map((id) => `order ${id} exists but was never placed`);
   for (const [id, out] of ordered) {
     const cancel = canceled.get(id) ?? 'fail';
     const isThere = there.has(id);
     if (out === 'done' && !isThere && cancel !== 'done' && cancel !== 'unknown')
       problems.push(`order ${id} is lost`);
     if (isThere && (out === 'refused' || out === 'fail'))
-      problems.push(`order ${id} was refused, and is there`);
-    if (isThere && cancel === 'done') problems.push(`order ${id} was canceled, and is there`);
+      problems.push(`order ${id} exists although it was rejected`);
+    if (isThere && cancel === 'done') problems.push(`order ${id} exists although it was canceled`);
   }
   return problems;
 }

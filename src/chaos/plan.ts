@@ -31,7 +31,7 @@ interface FaultKind {
  */
 export const faultKinds = {
   kill: {
-    words: 'SIGKILL, started again later',
+    words: 'SIGKILL, then a restart',
     group: 'process',
     weight: 5,
     ms: [200, 4_000],
@@ -42,7 +42,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   restart: {
-    words: 'SIGTERM, started again',
+    words: 'SIGTERM, then a restart',
     group: 'process',
     weight: 3,
     ms: [100, 2_000],
@@ -53,7 +53,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   pause: {
-    words: 'SIGSTOP, SIGCONT later',
+    words: 'SIGSTOP, then SIGCONT',
     group: 'process',
     weight: 4,
     ms: [200, 6_000],
@@ -64,7 +64,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   members: {
-    words: 'a node is lost with its data and replaced, or removed and another one added',
+    words: 'a node is lost with its data and replaced, or removed and a new member added',
     group: 'process',
     weight: 3,
     ms: [200, 3_000],
@@ -75,7 +75,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   'one-way': {
-    words: 'one node is heard and hears nothing, or the reverse',
+    words: 'one node can send but not receive, or the reverse',
     group: 'network',
     weight: 3,
     ms: [1_000, 6_000],
@@ -86,7 +86,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   isolate: {
-    words: 'one node is cut off from all others, not from clients',
+    words: 'one node is cut off from the other nodes, but not from clients',
     group: 'network',
     weight: 3,
     ms: [1_000, 8_000],
@@ -97,7 +97,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   split: {
-    words: 'two groups that do not reach each other, clients on either side',
+    words: 'a partition into two groups, with clients on both sides',
     group: 'network',
     weight: 3,
     ms: [1_000, 8_000],
@@ -108,7 +108,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   ring: {
-    words: 'each node reaches only its two neighbours, or with three nodes only one way round',
+    words: 'each node reaches only its two neighbors (with three nodes, in one direction only)',
     group: 'network',
     weight: 2,
     ms: [1_000, 6_000],
@@ -119,7 +119,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   flapping: {
-    words: 'one node is cut off and back, at the pace of elections',
+    words: 'one node is repeatedly cut off and reconnected, at about the election timeout',
     group: 'network',
     weight: 2,
     ms: [2_000, 6_000],
@@ -130,7 +130,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   slow: {
-    words: 'links with delay, or with little bandwidth',
+    words: 'links with added latency or limited bandwidth',
     group: 'network',
     weight: 2,
     ms: [2_000, 6_000],
@@ -141,7 +141,7 @@ export const faultKinds = {
     needsOwnNodes: false,
   },
   lossy: {
-    words: 'links that lose and send again, so that all behind waits',
+    words: 'packet loss, so that traffic waits for retransmissions',
     group: 'network',
     weight: 2,
     ms: [2_000, 6_000],
@@ -152,7 +152,7 @@ export const faultKinds = {
     needsOwnNodes: false,
   },
   drop: {
-    words: 'what one node sends is lost, and its connections with it',
+    words: 'traffic from one node is dropped, and its connections break',
     group: 'network',
     weight: 2,
     ms: [500, 4_000],
@@ -174,7 +174,7 @@ export const faultKinds = {
     needsOwnNodes: false,
   },
   clients: {
-    words: 'clients cannot reach one node, or nothing comes back from it, or they are refused',
+    words: 'clients cannot reach one node, get no responses from it, or are refused by it',
     group: 'clients',
     weight: 3,
     ms: [1_000, 6_000],
@@ -185,7 +185,7 @@ export const faultKinds = {
     needsOwnNodes: false,
   },
   certificates: {
-    words: 'all certificates are made anew, or another authority takes over; no request may fail for it',
+    words: 'all certificates are reissued, or the CA is rotated; this must not fail any request',
     group: 'clients',
     weight: 2,
     ms: [500, 3_000],
@@ -196,7 +196,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   'torn-tail': {
-    words: 'SIGKILL, and what the log had not synced is lost, partly lost, or garbage',
+    words: 'SIGKILL, then the unsynced end of the log is lost or garbled, fully or partly',
     group: 'disk',
     weight: 4,
     ms: [200, 3_000],
@@ -207,7 +207,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   damage: {
-    words: 'SIGKILL, and synced bytes of the log are flipped or cut off, on a minority at most',
+    words: 'SIGKILL, then the synced log gets a bit flip or is truncated (at most a minority)',
     group: 'disk',
     weight: 2,
     ms: [200, 2_000],
@@ -218,7 +218,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   rot: {
-    words: 'SIGKILL, and a bit of a table of the store is flipped, on a minority at most',
+    words: 'SIGKILL, then a bit is flipped in a LevelDB table (at most a minority)',
     group: 'disk',
     weight: 1,
     ms: [200, 2_000],
@@ -229,7 +229,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   'disk-full': {
-    words: 'the log and new files of a node get no more space',
+    words: 'a node has no disk space for its log or for new files',
     group: 'disk',
     weight: 1,
     ms: [2_000, 6_000],
@@ -240,7 +240,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   loss: {
-    words: 'once: every node is lost with its data, and the cluster begins again with a backup',
+    words: 'once: every node is lost with its data, and the cluster is restored from a backup',
     group: 'process',
     weight: 0,
     ms: [1_000, 4_000],
@@ -251,7 +251,7 @@ export const faultKinds = {
     needsOwnNodes: true,
   },
   rescue: {
-    words: 'once: a majority is lost for good, and the cluster begins again with what another node has',
+    words: 'once: a majority is lost permanently, and the cluster is restored from a surviving node',
     group: 'process',
     weight: 0,
     ms: [1_000, 3_000],

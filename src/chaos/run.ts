@@ -283,7 +283,7 @@ export class ChaosRun {
 
   private async startNodes(): Promise<void> {
     const { control, onPhase, nodes } = this.options;
-    onPhase(control === undefined ? 'looking for the cluster' : `starting ${nodes.length} nodes`);
+    onPhase(control === undefined ? 'connecting to the cluster' : `starting ${nodes.length} nodes`);
     for (const { id } of control?.nodes ?? []) control?.start(id);
     await this.observer.start();
     const reason = await this.settle(formTimeoutMs);
@@ -305,7 +305,7 @@ export class ChaosRun {
 
   private disagreement(): string | undefined {
     const { withoutVote = [] } = this.options.control ?? {};
-    if (withoutVote.length > 0) return `${withoutVote.join(', ')} has not got its vote back`;
+    if (withoutVote.length > 0) return `${withoutVote.join(', ')} not yet promoted to voter`;
     return this.observer.disagreement();
   }
 
@@ -402,11 +402,11 @@ export class ChaosRun {
     if (await Promise.race([ended, pause(loadStopTimeoutMs, this.interrupting.signal)])) return;
     for (const load of this.loads) load.send({ kind: 'stop', atOnce: true });
     if (await Promise.race([ended, pause(loadStopTimeoutMs)])) return;
-    this.loadProblem ??= 'a load process did not end';
+    this.loadProblem ??= 'a load process did not exit when asked to stop';
   }
 
   private async converge(): Promise<Convergence> {
-    this.options.onPhase('waiting until all nodes are in one state');
+    this.options.onPhase('waiting for the nodes to converge');
     const startNs = this.clock.nowNs();
     const reason = await this.settle(convergeTimeoutMs);
     if (this.interrupting.signal.aborted) return { kind: 'skipped' };
@@ -421,7 +421,7 @@ export class ChaosRun {
   private async readAll({ kind }: Convergence): Promise<string[]> {
     const { nodes, tls, keyPrefix, onPhase, onOperations } = this.options;
     const keys = [...new Set(this.operations.map(({ k }) => k))].sort();
-    onPhase(`reading ${counted(keys.length, 'key')} once more`);
+    onPhase(`reading ${counted(keys.length, 'key')} for the final check`);
     const unread: string[] = [];
     const client = await connect({ endpoints: nodes.map(({ address }) => address), tls, lazy: true });
     try {
@@ -462,7 +462,7 @@ export class ChaosRun {
   private async switchOver(): Promise<void> {
     const { mirror, onPhase } = this.options;
     if (mirror === undefined) return;
-    onPhase('letting the mirror take over');
+    onPhase('switching over to the mirror');
     this.mirrored = await mirror.finish(this.interrupting.signal);
   }
 

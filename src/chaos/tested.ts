@@ -111,7 +111,7 @@ function changeWords(story: LeadershipStory): string {
   const changes = counted(count, 'leader change');
   if (count === 0) return changes;
   if (unexplained === 0) return `${changes}, ${count === 1 ? '' : 'each '}explained by a fault`;
-  return `${changes}, ${grouped(unexplained)} explained by no fault`;
+  return `${changes}, ${grouped(unexplained)} not explained by a fault`;
 }
 
 function littleWords(
@@ -121,16 +121,16 @@ function littleWords(
   { loadFromNs }: ChaosEvidence,
 ): string {
   const facts = missed.map(
-    ({ name, found, least }) => `${grouped(found)} ${name} of at least ${grouped(least)}`,
+    ({ name, found, least }) => `${grouped(found)} ${name} (minimum ${grouped(least)})`,
   );
   const [longest] = [...gaps].sort((a, b) => b.toNs - b.fromNs - (a.toNs - a.fromNs));
-  let why = `Half of what was answered took longer than ${duration(figures.latencyMsP50)}.`;
+  let why = `The median latency was ${duration(figures.latencyMsP50)}.`;
   if (longest !== undefined && ledShare < 1 / 2) {
     const { fromNs, toNs, reason } = longest;
-    const when = `from ${moment((fromNs - loadFromNs) / 1e6)} on for ${duration((toNs - fromNs) / 1e6)}`;
-    why = `Nobody led for ${percent(1 - ledShare)} of the time; ${when}, since ${reason}.`;
+    const when = `began at ${moment((fromNs - loadFromNs) / 1e6)} and lasted ${duration((toNs - fromNs) / 1e6)}`;
+    why = `There was no leader for ${percent(1 - ledShare)} of the time. The longest gap ${when}: ${reason}.`;
   }
-  return `Too little was tested to rely on it: ${facts.join(', ')}. ${why}`;
+  return `Too little was tested to rely on the result: ${facts.join(', ')}. ${why}`;
 }
 
 /** A shorter silence is just one late status response. */
@@ -148,13 +148,12 @@ function nodesOf(evidence: ChaosEvidence): TestedNode[] {
     const [heldMs, silentMs] = [heldNs, freeNs].map((ns) => Math.round(ns / 1e6)) as [number, number];
     const words: string[] = [];
     if (own.length === 0) {
-      words.push(
-        `none of ${counted(done.length, 'fault')} was about it: whom one hits is drawn when it begins`,
-      );
+      words.push(`none of ${counted(done.length, 'fault')} hit this node (targets are chosen at random)`);
     }
     if (silentMs >= silentMsMin) {
-      const when = `for ${duration(silentMs)} in which no fault held it`;
-      words.push(`it gave no answer ${when}, as on a machine that is too busy`);
+      words.push(
+        `it did not respond for ${duration(silentMs)} with no fault on it, which suggests an overloaded machine`,
+      );
     }
     return { id, faults: own.length, heldMs, silentMs, words: words.join('; ') };
   });

@@ -90,7 +90,7 @@ function withLimits(evidence: ChaosEvidence, check: Judged): Judged {
     return { ...check, result: 'skipped', words: 'no operation succeeded' };
   }
   if (check.result === 'violated' && lostLoad !== undefined) {
-    const words = `${lostLoad}, and what it did last is not known; without that: ${check.words}`;
+    const words = `${lostLoad}, so its last operations are missing; the incomplete history shows: ${check.words}`;
     return { ...check, result: 'undecided', words, proof: [] };
   }
   return check;
@@ -112,19 +112,22 @@ function conclude(
   const undecided = checks.filter((check) => check.result === 'undecided');
   if (undecided.length > 0) {
     const names = undecided.map((check) => check.name).join(', ');
-    return { result: 'undecided', words: `No violation was found, but not all could be decided: ${names}.` };
+    return {
+      result: 'undecided',
+      words: `No violation was found, but these checks are undecided: ${names}.`,
+    };
   }
   if (!hasAnswers(evidence)) {
     const nothing = `no operation succeeded (${through})`;
     if (interrupted) return { result: 'interrupted', words: `Cut short: ${nothing}.` };
-    return { result: 'undecided', words: `Nothing was shown: ${nothing}.` };
+    return { result: 'undecided', words: `Inconclusive: ${nothing}.` };
   }
   if (interrupted) {
     const lost = lostLoad === undefined ? '' : `; ${lostLoad}`;
-    return { result: 'interrupted', words: `Cut short: what there is holds (${through}${lost}).` };
+    return { result: 'interrupted', words: `Cut short: no violation was found (${through}${lost}).` };
   }
   if (!isEnough) return { result: 'holds', words: `Nothing broke, but little was tested: ${through}.` };
-  const lost = evidence.loss === undefined ? 'lost' : 'of the backup lost';
+  const lost = evidence.loss === undefined ? 'lost' : 'in the backup lost';
   return {
     result: 'holds',
     words: `Every guarantee held: ${through}, no acknowledged write ${lost}, none applied twice.`,
@@ -140,9 +143,7 @@ function linearizability({ operations }: ChaosEvidence): Judged {
   switch (found.result) {
     case 'linearizable': {
       const keys = counted(new Set(operations.map(({ k }) => k)).size, 'key');
-      const words =
-        `for each of ${keys} there is one order of all operations, each between its call and its ` +
-        'return, in which every answer is right';
+      const words = `the operations on each of ${keys} have a sequential order that respects real time and explains every response`;
       return { name, result: 'holds', words, proof: [] };
     }
     case 'violation':
@@ -166,7 +167,7 @@ function linearizability({ operations }: ChaosEvidence): Judged {
 
 /** An independent check of linearizability, using the revisions in the responses. */
 function revisions({ operations }: ChaosEvidence): Judged {
-  const words = 'every answer fits the revision that it names, and revisions respect real time';
+  const words = 'every response is consistent with its revision, and revisions respect real time';
   return judged('revisions', checkByRevisions(operations), words);
 }
 
@@ -178,17 +179,15 @@ function exactlyOnce({ operations, orders, held, leased, finalRevision }: ChaosE
     acknowledged += least;
     unknown += most - least;
   }
-  const words = `${counted(acknowledged, 'acknowledged write')}, each with a revision of its own`;
+  const words = `${counted(acknowledged, 'acknowledged write')}, each with its own revision`;
   const check = judged(name, checkExactlyOnce(operations), words);
   if (check.result !== 'holds' || finalRevision === undefined) return check;
   const others = finalRevision - acknowledged;
   if (others < 0 || others > unknown) {
-    const sum =
-      `the store counts ${counted(finalRevision, 'write')}; ${grouped(acknowledged)} were acknowledged ` +
-      `and ${grouped(unknown)} had an unknown outcome`;
+    const sum = `the store counts ${counted(finalRevision, 'write')}; ${grouped(acknowledged)} were acknowledged and ${grouped(unknown)} had an unknown outcome`;
     return { name, result: 'violated', words: sum, proof: [] };
   }
-  const more = `${grouped(others)} more, of ${grouped(unknown)} of unknown outcome`;
+  const more = `${grouped(others)} more, out of ${grouped(unknown)} with an unknown outcome`;
   return { ...check, words: `${words}; the store counts ${more}` };
 }
 
@@ -218,10 +217,7 @@ function restored(evidence: ChaosEvidence, lives: Lives): Judged {
   const wrong =
     checks.find(({ result }) => result === 'violated') ?? checks.find(({ result }) => result !== 'holds');
   if (wrong !== undefined) return { ...wrong, name, words: `${wrong.name}: ${wrong.words}` };
-  const words =
-    'the cluster was lost and begun again with a backup: each of ' +
-    `${counted(lives.kept, 'acknowledged write')} up to its revision is there once, ` +
-    `${grouped(lives.gone)} later ones are gone, and clients went on from there`;
+  const words = `the cluster was lost and restored from a backup: each of ${counted(lives.kept, 'acknowledged write')} up to its revision exists once, ${grouped(lives.gone)} later ones are gone, and clients continued from that state`;
   return { name, result: 'holds', words, proof: [] };
 }
 
@@ -240,7 +236,7 @@ function violatedBy(name: string, problems: readonly string[]): Judged {
 
 function takenOver({ mirrored: end }: ChaosEvidence): Judged[] {
   if (end?.trouble === undefined) return [];
-  return [violatedBy('mirrored', [`the cluster that followed did not take over: ${end.trouble}`])];
+  return [violatedBy('mirrored', [`the switchover to the mirror failed: ${end.trouble}`])];
 }
 
 function mirrored({ mirrored: end }: ChaosEvidence): Judged[] {
@@ -248,10 +244,10 @@ function mirrored({ mirrored: end }: ChaosEvidence): Judged[] {
   const { keys, different, timesAnew } = end;
   const name = 'mirrored';
   if (different.length > 0) {
-    return [violatedBy(name, [`the cluster that followed differs in ${different.slice(0, 5).join(', ')}`])];
+    return [violatedBy(name, [`the mirror differs in ${different.slice(0, 5).join(', ')}`])];
   }
-  const anew = timesAnew === 0 ? '' : `; it had to be copied anew ${counted(timesAnew, 'time')}`;
-  const words = `the cluster that followed has the same ${counted(keys, 'key')}${anew}`;
+  const anew = timesAnew === 0 ? '' : `; it needed a full copy ${counted(timesAnew, 'time')}`;
+  const words = `the mirror has the same ${counted(keys, 'key')}${anew}`;
   return [{ name, result: 'holds', words, proof: [] }];
 }
 
@@ -267,11 +263,9 @@ function transactions(
   if (problems.length > 0) return violatedBy(name, problems);
   const done = given.filter(({ out }) => out === 'done');
   const looks = done.filter(({ op }) => op === 'look').length;
-  if (looks === 0) return { name, result: 'skipped', words: 'none was looked at', proof: [] };
-  const missing = finalShelves === undefined ? '; the last look is missing' : '';
-  const words =
-    `${counted(done.length - looks, 'order, cancellation or move', 'orders, cancellations and moves')}: in ` +
-    `${counted(looks, 'look')} stock and orders came to ${piecesInAll}, and nothing was sold twice${missing}`;
+  if (looks === 0) return { name, result: 'skipped', words: 'stock and orders were never read', proof: [] };
+  const missing = finalShelves === undefined ? '; the final read failed' : '';
+  const words = `${counted(done.length - looks, 'order, cancellation or move', 'orders, cancellations and moves')}; in ${counted(looks, 'read')}, stock and orders added up to ${piecesInAll}, and nothing was sold twice${missing}`;
   return { name, result: 'holds', words, proof: [] };
 }
 
@@ -285,14 +279,10 @@ function watches({ watched, operations }: ChaosEvidence): Judged {
     operations.filter(isEffectiveWrite),
   );
   if (problems.length > 0) return violatedBy(name, problems);
-  if (expected === 0) return { name, result: 'skipped', words: 'no watcher was told of a write', proof: [] };
+  if (expected === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
   const delay = (share: number): string => duration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
-  const forgotten = gone === 0 ? '' : `; ${counted(gone, 'time')} history was gone, and they were told so`;
-  const words =
-    `${counted(watchers, 'watcher')} had ${counted(changes, 'change')}, each once and in order, and ` +
-    `missed none of ${counted(expected, 'acknowledged write')}${forgotten}; after the ` +
-    `acknowledgement half of them took ${delay(0.5)} at most, 99 of 100 ${delay(0.99)}, ` +
-    `the longest ${delay(1)}`;
+  const forgotten = gone === 0 ? '' : `, apart from ${counted(gone, 'resync')} after compaction`;
+  const words = `${counted(watchers, 'watcher')} received ${counted(changes, 'change')}, each once and in order, and missed none of ${counted(expected, 'acknowledged write')}${forgotten}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
   return { name, result: 'holds', words, proof: [] };
 }
 
@@ -301,12 +291,11 @@ function locks({ held }: ChaosEvidence): Judged {
   const name = 'locks';
   const { problems, times, terms, writes, refused } = judgeHeld(held);
   if (problems.length > 0) return violatedBy(name, problems);
-  if (times === 0) return { name, result: 'skipped', words: 'nobody had the lock', proof: [] };
-  const late = refused === 0 ? '' : `; ${counted(refused, 'write')} refused, most of a lock that was lost`;
-  const elected = terms === 0 ? '' : `, ${counted(terms, 'time')} as an elected leader`;
-  const words =
-    `${counted(times, 'time')} somebody had the lock, one after the other${elected}; ` +
-    `${counted(writes, 'write')} under its guard, each by whoever had it then${late}`;
+  if (times === 0) return { name, result: 'skipped', words: 'the lock was never acquired', proof: [] };
+  const late =
+    refused === 0 ? '' : `; ${counted(refused, 'write')} rejected, usually because the lock was lost`;
+  const elected = terms === 0 ? '' : `, ${grouped(terms)} of them by election`;
+  const words = `the lock was acquired ${counted(times, 'time')} without overlap${elected}; ${counted(writes, 'guarded write')}, each by the current holder${late}`;
   return { name, result: 'holds', words, proof: [] };
 }
 
@@ -315,12 +304,10 @@ function leases({ leased, leasedKeysLeft }: ChaosEvidence): Judged {
   const name = 'leases';
   const { problems, revoked, abandoned, looks, deletions } = judgeLeased(leased, leasedKeysLeft ?? []);
   if (problems.length > 0) return violatedBy(name, problems);
-  if (looks === 0) return { name, result: 'skipped', words: 'none was looked at while alive', proof: [] };
-  const end = leasedKeysLeft === undefined ? 'the last look is missing' : 'no key was left in the end';
-  const words =
-    `${counted(revoked + abandoned, 'lease')} with keys, none ended early in ${counted(looks, 'look')}; ` +
-    `${grouped(revoked)} revoked, ${grouped(deletions)} of them seen to lose all keys at one revision; ` +
-    `${grouped(abandoned)} abandoned or lost; ${end}`;
+  if (looks === 0)
+    return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
+  const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
+  const words = `${counted(revoked + abandoned, 'lease')} with keys, none ended early in ${counted(looks, 'read')}; ${grouped(revoked)} revoked, ${grouped(deletions)} of them verified to delete their keys atomically; ${grouped(abandoned)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words, proof: [] };
 }
 
@@ -333,7 +320,7 @@ function agreement({ problems, leaderships }: ChaosEvidence): Judged {
     leaderships.length === 1
       ? 'one leader, in one term'
       : `one leader in each of ${leaderships.length} terms`;
-  const words = `no two nodes reported different states at one index; ${led}`;
+  const words = `no two nodes reported different states at the same index; ${led}`;
   return { name, result: 'holds', words, proof: [] };
 }
 
@@ -341,21 +328,21 @@ function convergence({ convergence: found, unreadKeys }: ChaosEvidence): Judged 
   const name = 'recovers';
   switch (found.kind) {
     case 'skipped':
-      return { name, result: 'skipped', words: 'the run was interrupted before', proof: [] };
+      return { name, result: 'skipped', words: 'the run was interrupted before this check', proof: [] };
     case 'not':
       return {
         name,
         result: 'violated',
-        words: `the nodes did not come to one state ${found.reason}`,
+        words: `the nodes did not converge ${found.reason}`,
         proof: [],
       };
     case 'converged': {
       const seconds = (found.afterMs / 1_000).toFixed(1);
       if (unreadKeys.length === 0) {
-        const words = `all nodes had one state hash at one index ${seconds} s after the load ended`;
+        const words = `all nodes had the same state hash at the same index ${seconds} s after the load ended`;
         return { name, result: 'holds', words, proof: [] };
       }
-      const words = `${counted(unreadKeys.length, 'key')} could not be read after all faults were over`;
+      const words = `${counted(unreadKeys.length, 'key')} could not be read after all faults were healed`;
       return { name, result: 'violated', words, proof: [] };
     }
     default:
@@ -378,8 +365,10 @@ function processes({ exits, faults }: ChaosEvidence): Judged {
     return { name, result: 'violated', words: words.slice(0, 5).join('; '), proof: [] };
   }
   const forced =
-    exits.length === 0 ? '' : `, but for ${counted(exits.length, 'time')} on a full or rotten disk`;
-  return { name, result: 'holds', words: `no node ended by itself${forced}`, proof: [] };
+    exits.length === 0
+      ? ''
+      : `, apart from ${counted(exits.length, 'exit')} caused by a full disk or a corrupt table`;
+  return { name, result: 'holds', words: `no node exited unexpectedly${forced}`, proof: [] };
 }
 
 /** Checks that a node detects every corruption of its synced log, however small. */
@@ -395,9 +384,9 @@ function damage({ faults, noticed, interrupted }: ChaosEvidence): Judged[] {
   });
   if (missed.length > 0 && !interrupted) {
     const words = missed.map(({ words: what }) => what).join('; ');
-    return [{ name, result: 'violated', words: `not noticed: ${words}`, proof: [] }];
+    return [{ name, result: 'violated', words: `corruption not detected: ${words}`, proof: [] }];
   }
-  const words = `${counted(done.length, 'damaged log')} noticed and replaced from the other nodes`;
+  const words = `${counted(done.length, 'corrupt log')} detected and repaired from the other nodes`;
   return [{ name, result: missed.length > 0 ? 'skipped' : 'holds', words, proof: [] }];
 }
 

@@ -60,9 +60,9 @@ export function judgeWatched(
       if (rev === undefined || !story.covers(rev)) continue;
       expected++;
       const change = story.changes.get(`${rev} ${k}`);
-      if (change === undefined) problems.push(`${c} was not told of revision ${rev}, ${op} ${k}`);
+      if (change === undefined) problems.push(`${c} missed revision ${rev} (${op} ${k})`);
       else if (change.v !== v)
-        problems.push(`${c} was told that revision ${rev} made ${k} ${change.v}, not ${v}`);
+        problems.push(`${c} received value ${change.v} for ${k} at revision ${rev}, expected ${v}`);
       else if (ret !== null) delaysMs.push(Math.max(0, change.at - ret) / 1e6);
     }
   }
@@ -101,8 +101,8 @@ function storyOf(records: readonly WatchedRecord[]): Story {
         break;
       case 'change': {
         const name = `${rev} ${record.k}`;
-        if (changes.has(name)) problems.push(`was told twice of revision ${rev}, ${record.k}`);
-        else if (rev < told) problems.push(`was told of revision ${rev}, ${record.k}, after ${told}`);
+        if (changes.has(name)) problems.push(`received revision ${rev} of ${record.k} twice`);
+        else if (rev < told) problems.push(`received revision ${rev} of ${record.k} after revision ${told}`);
         changes.set(name, record);
         break;
       }

@@ -78,7 +78,7 @@ describe('the folder of a run', () => {
     );
     expect(lines).toContain('leader changes: 1, not explained by a fault: 0\n');
     const trouble = { node: 'n1', words: 'a slow\u001b[2J disk', fromNs: loadFromNs, toNs: loadFromNs + 5e8 };
-    const reason = 'no fault was in the way of n1; n1 said: a slow\\x1b[2J disk';
+    const reason = 'no fault obstructed n1; n1 reported: a slow\\x1b[2J disk';
     const alone = linesOf(busyEvidence({ faults: [], troubles: [trouble] }));
     expect(alone).toContain('leader changes: 1, not explained by a fault: 1\n');
     expect(alone).toContain(`from n1 to n2: ${reason}`);

@@ -38,15 +38,15 @@ describe('holders of a lock', () => {
     const term = { ...held('c', 15, 250, 400), isElected: true };
     expect(judgeHeld([...sound, term])).toMatchObject({
       terms: 1,
-      problems: [expect.stringMatching(/^c had/)],
+      problems: [expect.stringMatching(/^c acquired/)],
     });
   });
 
   it('had it at the same time, or wrote when another one had it', () => {
     const { problems } = judgeHeld([...sound, held('c', 12, 150, 160), write('a', 10, 15)]);
     expect(problems).toEqual([
-      'c had the lock under token 12 while a had it for 50 ms more',
-      'a wrote revision 15 under token 10, after 13',
+      'c acquired the lock with token 12 while a held it for another 50 ms',
+      'a wrote revision 15 with stale token 10, after a write with token 13',
     ]);
   });
 });

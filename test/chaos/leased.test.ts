@@ -38,18 +38,18 @@ describe('leases', () => {
   it.each<[Partial<LeasedRecord>, string]>([
     [
       { looks: [alive, { found: 0, isAlive: true }] },
-      'had 0 of its 3 keys while it was alive for its holder',
+      'had 0 of its 3 keys while its holder considered it alive',
     ],
-    [{ looks: [{ found: 2, isAlive: true }] }, 'had 2 of its 3 keys while it was alive for its holder'],
-    [{ looks: [{ found: 1, isAlive: false }] }, 'had 1 of its 3 keys, not all or none'],
+    [{ looks: [{ found: 2, isAlive: true }] }, 'had 2 of its 3 keys while its holder considered it alive'],
+    [{ looks: [{ found: 1, isAlive: false }] }, 'had 1 of its 3 keys, but must have all or none'],
     [{ afterRevoke: 3 }, 'had 3 keys after it was revoked'],
     [
       { deletion: { revision: 9, before: 3, after: 2 } },
-      'did not lose all keys at once: 3 before revision 9, and 2 at it',
+      'did not lose its keys atomically: it had 3 before revision 9 and 2 at that revision',
     ],
     [
       { deletion: { revision: 9, before: 1, after: 0 } },
-      'did not lose all keys at once: 1 before revision 9, and 0 at it',
+      'did not lose its keys atomically: it had 1 before revision 9 and 0 at that revision',
     ],
   ])('%j is refused', (wrong, words) => {
     expect(judgeLeased([{ ...revoked, ...wrong }], []).problems).toEqual([`lease a/1 ${words}`]);
@@ -57,7 +57,7 @@ describe('leases', () => {
 
   it('left a key behind', () => {
     expect(judgeLeased(sound, ['a/2/0']).problems).toEqual([
-      'a/2/0 is still there, though nobody keeps its lease',
+      'a/2/0 still exists although its lease is no longer renewed',
     ]);
   });
 });

@@ -48,7 +48,7 @@ describe('after the loss of everything', () => {
   test('what the backup held is there, and clients go on from it', () => {
     const [result, words] = restored(secondLife);
     expect(result, words).toBe('holds');
-    expect(words).toMatch(/each of 2 acknowledged writes up to its revision is there once, 2 later ones/);
+    expect(words).toMatch(/each of 2 acknowledged writes up to its revision exists once, 2 later ones/);
   });
 
   test('a write of the backup that is missing is found', () => {

@@ -40,20 +40,20 @@ describe('orders and stock', () => {
   test.each([
     ['lost', [record('order', 'done', { id: 'a' })], shelves(), 'order a is lost'],
     [
-      'there against its word',
+      'present although rejected',
       [record('order', 'fail', { id: 'a' })],
       shelves('a'),
-      'a was refused, and is there',
+      'a exists although it was rejected',
     ],
     [
-      'there again',
+      'present although canceled',
       [record('order', 'done', { id: 'a' }), record('cancel', 'done', { id: 'a' })],
       shelves('a'),
-      'a was canceled, and is there',
+      'a exists although it was canceled',
     ],
-    ['of nobody', [], shelves('x'), 'nobody ordered x'],
-    ['half done', [], { ...shelves(), left: [20, 20, 20, 19] }, '79 pieces, not 80'],
-    ['sold twice', [], { ...shelves(), left: [20, 20, 41, -1] }, 'more was sold than there was'],
+    ['present although never placed', [], shelves('x'), 'order x exists but was never placed'],
+    ['half done', [], { ...shelves(), left: [20, 20, 20, 19] }, 'the total is 79, expected 80'],
+    ['sold twice', [], { ...shelves(), left: [20, 20, 41, -1] }, 'an item was oversold'],
   ])('an order that is %s is found', (_name, records, final, words) => {
     expect(checkOrders(records, final).join()).toContain(words);
   });
@@ -61,7 +61,9 @@ describe('orders and stock', () => {
   test('a look in between that does not add up is found', () => {
     const seen = { left: [20, 20, 20, 20], orders: 1 };
     const [problem] = checkOrders([record('look', 'done', { seen })], shelves());
-    expect(problem).toBe('c1 saw after 5 ms: 20, 20, 20, 20 pieces left and 1 ordered: 81 pieces, not 80');
+    expect(problem).toBe(
+      'c1 read at 5 ms: 20, 20, 20, 20 in stock and 1 ordered: the total is 81, expected 80',
+    );
     expect(checkOrders([record('look', 'done', { seen })], undefined)).toHaveLength(1);
   });
 });

@@ -104,9 +104,7 @@ describe('the report', () => {
       finalRevision: 0,
     };
     expect(report({ ...empty, interrupted: true, convergence: { kind: 'skipped' } })).toContain('Cut short');
-    expect(report({ convergence: { kind: 'not', reason: 'no leader' } })).toContain(
-      'did not come to one state',
-    );
+    expect(report({ convergence: { kind: 'not', reason: 'no leader' } })).toContain('did not converge');
   });
 
   test('its timeline has every operation where it was', () => {
@@ -147,7 +145,7 @@ describe('a timeline of too many operations', () => {
     const few = shownOf({ ok: 1_000, fail: 200, unknown: 300 });
     expect([few.words, few.shown]).toEqual(['', [1_000, 200, 300]]);
     const { words, shown, proven } = shownOf({ ok: 300_000, fail: 20_000, unknown: 80_000 });
-    expect(words).toBe(' It shows one in 2 of the successful ones; history.jsonl has them all.');
+    expect(words).toBe(' It shows one in 2 successful operations; history.jsonl has them all.');
     expect(shown.slice(1)).toEqual([20_000, 80_000]);
     expect(shown[0]).toBeLessThanOrEqual(150_003);
     expect(proven).toHaveLength(3);
@@ -155,7 +153,7 @@ describe('a timeline of too many operations', () => {
 
   test('then what failed and what is unknown, evenly, so that the page stays bounded', () => {
     const { words, shown, proven, lane } = shownOf({ ok: 90, fail: 150_000, unknown: 200_000 });
-    const others = 'one in 2 of those that failed or may have happened';
+    const others = 'one in 2 operations that failed or have an unknown outcome';
     expect(words).toBe(` It shows ${others}; history.jsonl has them all.`);
     expect(shown[0]).toBe(90);
     expect(lane.length).toBeLessThanOrEqual(250_003);
@@ -165,7 +163,7 @@ describe('a timeline of too many operations', () => {
     expect(lane.reduce((longest, [since = 0]) => Math.max(longest, since), 0)).toBeLessThan(1_000);
     const both = shownOf({ ok: 200_000, fail: 260_000, unknown: 0 });
     expect(both.words).toBe(
-      ` It shows one in 2 of the successful ones and ${others}; history.jsonl has them all.`,
+      ` It shows one in 2 successful operations and ${others}; history.jsonl has them all.`,
     );
     expect(both.lane.length).toBeLessThanOrEqual(250_003);
   });

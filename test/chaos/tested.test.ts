@@ -94,14 +94,16 @@ describe('a leader change', () => {
       { node: 'n1', words: 'no leader: n2 has not answered', fromNs: at(-5), toNs: at(-1.5) },
       { node: 'n1', words, fromNs: at(2), toNs: at(4) },
     ];
-    expect(reason({ troubles })).toBe(`no fault was in the way of n1; n1 said: ${words}`);
+    expect(reason({ troubles })).toBe(`no fault obstructed n1; n1 reported: ${words}`);
     const phases = [
       phase('n1', 'leader', -1, 2.9),
       phase('n1', 'down', 2.9, 4),
       phase('n2', 'follower', -1, 9),
     ];
-    expect(reason({ phases })).toMatch(/it gave no answer for 1\.1 s, as on a machine that is too busy$/);
-    expect(reason({})).toMatch(/it said that all was well$/);
+    expect(reason({ phases })).toMatch(
+      /it did not respond for 1\.1 s, which suggests an overloaded machine$/,
+    );
+    expect(reason({})).toMatch(/it reported no warning$/);
   });
 });
 
@@ -130,7 +132,7 @@ describe('a time without a leader', () => {
     const { gaps, ledShare } = leadershipOf(changed({ leaderships: lateLeader, faults: [down] }));
     expect(ledShare).toBeCloseTo(3 / 8);
     expect(gaps).toHaveLength(1);
-    expect(gaps[0]?.reason).toBe('no majority could work together: fault 1 (pause: n1, n2)');
+    expect(gaps[0]?.reason).toBe('no quorum was possible: fault 1 (pause: n1, n2)');
   });
 
   test('has its reason in what nodes said when faults leave a majority', () => {
@@ -142,7 +144,7 @@ describe('a time without a leader', () => {
     ];
     const part = { leaderships: lateLeader, faults: [killed], troubles };
     expect(leadershipOf(changed(part)).gaps.map(({ reason }) => reason)).toEqual([
-      `the leader was lost: fault 1 (kill: n1); n2 said: ${words}`,
+      `the leader was lost: fault 1 (kill: n1); n2 reported: ${words}`,
     ]);
   });
 });
@@ -155,11 +157,13 @@ describe('how much was tested', () => {
     const little = testedOf(evidence());
     expect(little.isEnough).toBe(false);
     expect(little.words).toMatch(
-      /^Too little was tested to rely on it: 4 writes of at least 32, 2 reads of /,
+      /^Too little was tested to rely on the result: 4 writes \(minimum 32\), 2 reads /,
     );
     const { plan } = evidence();
     const longer = busyEvidence({ plan: { ...plan, durationMs: 60_000 }, loadToNs: at(60) });
-    expect(testedOf(longer).words).toMatch(/44 writes of at least 240.* Nobody led for 8\d % of the time/);
+    expect(testedOf(longer).words).toMatch(
+      /44 writes \(minimum 240\).* There was no leader for 8\d % of the time/,
+    );
     // A run that was cut short is measured by what it had time for; one that did nothing is never enough.
     expect(testedOf({ ...longer, loadToNs: at(8) }).isEnough).toBe(true);
     expect(testedOf(evidence({ operations: [], loadToNs: loadFromNs })).isEnough).toBe(false);
@@ -170,9 +174,9 @@ describe('how much was tested', () => {
     const faults = [fault({ kind: 'kill', nodes: ['n2'] })];
     const words = testedOf(evidence({ phases, faults })).nodes.map((node) => node.words);
     expect(words).toEqual([
-      'none of 1 fault was about it: whom one hits is drawn when it begins',
+      'none of 1 fault hit this node (targets are chosen at random)',
       '',
-      expect.stringMatching(/^none of 1 fault.*; it gave no answer for 3\.0 s in which no fault held it/),
+      expect.stringMatching(/^none of 1 fault.*; it did not respond for 3\.0 s with no fault on it/),
     ]);
   });
 });

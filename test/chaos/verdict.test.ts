@@ -103,11 +103,13 @@ describe('a verdict', () => {
 
   test('two who had one lock at a time are found', () => {
     const [first] = evidence().held;
-    if (first?.kind !== 'held') throw new Error('nobody has the lock');
+    if (first?.kind !== 'held') throw new Error('the evidence has no lock holder');
     const held = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
     const verdict = judged({ held, finalRevision: 10 });
     expect(named(verdict, 'violated')).toEqual(['locks']);
-    expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(/c2\.holder had the lock/);
+    expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(
+      /c2\.holder acquired the lock/,
+    );
   });
 
   test('a lease that ended early is found, and one that never did', () => {
@@ -115,7 +117,7 @@ describe('a verdict', () => {
     expect(named(judged({ leased }), 'violated')).toEqual(['leases']);
     expect(named(judged({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
     const unread = judged({ leasedKeysLeft: undefined }).checks.find(({ name }) => name === 'leases');
-    expect(unread?.words).toMatch(/^1 lease with keys, .* the last look is missing$/);
+    expect(unread?.words).toMatch(/^1 lease with keys, .* the final read failed$/);
   });
 
   test('a write that was applied twice is found by its versions and by the count', () => {
@@ -180,7 +182,7 @@ describe('a verdict', () => {
     const verdict = judged({ ...part, lostLoad, operations: staleOperations() });
     expect(verdict.result).toBe('undecided');
     const found = verdict.checks.find(({ name }) => name === 'linearizable');
-    expect(found?.words).toMatch(/^load process c3 ended with SIGTERM, and what it did last is not known/);
+    expect(found?.words).toMatch(/^load process c3 ended with SIGTERM, so its last operations are missing/);
     // What the nodes say of themselves does not depend on it.
     expect(judged({ ...part, lostLoad, problems: ['n1 and n2 both lead'] }).result).toBe('violated');
   });

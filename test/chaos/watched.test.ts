@@ -21,11 +21,15 @@ describe('watchers of a run', () => {
 
   it('lack one, have one twice, late, or otherwise than it was written', () => {
     const [begun, one, two, ...rest] = watched as [WatchedRecord, WatchedRecord, WatchedRecord];
-    expect(problemsOf([begun, one, ...rest])).toBe('c1.watcher was not told of revision 2, cas chaos/x/0/1');
-    expect(problemsOf([begun, one, two, two, ...rest])).toMatch(/told twice of revision 2/);
-    expect(problemsOf([begun, two, one, ...rest])).toMatch(/told of revision 1, chaos\/x\/0\/1, after 2/);
+    expect(problemsOf([begun, one, ...rest])).toBe('c1.watcher missed revision 2 (cas chaos/x/0/1)');
+    expect(problemsOf([begun, one, two, two, ...rest])).toMatch(/received revision 2 of \S+ twice/);
+    expect(problemsOf([begun, two, one, ...rest])).toMatch(
+      /received revision 1 of chaos\/x\/0\/1 after revision 2/,
+    );
     const other = { ...two, v: 'z' } as WatchedRecord;
-    expect(problemsOf([begun, one, other, ...rest])).toMatch(/made chaos\/x\/0\/1 z, not b/);
+    expect(problemsOf([begun, one, other, ...rest])).toMatch(
+      /value z for chaos\/x\/0\/1 at revision 2, expected b/,
+    );
   });
 
   it('need not have what was written before they began, after they ended, or when history was gone', () => {

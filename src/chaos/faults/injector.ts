@@ -122,14 +122,14 @@ export class Injector {
     const record = (done: FaultRecord['done'], { words, pairs = [] }: Effect): void =>
       onRecord({ id, kind, nodes, pairs, words, done, fromNs, toNs: clock.nowNs() });
     if (nodes.length === 0) {
-      record('skipped', { words: 'every node it could be about was already in the hands of another fault' });
+      record('skipped', { words: 'no target node was available because of other faults' });
       return;
     }
     if (usesProcess) for (const node of nodes) this.held.add(node);
     try {
       const effect = await this.effect(fault, nodes, dice);
       if (effect !== undefined) record('done', effect);
-      else record('skipped', { words: 'there was nothing that it could be done to at that moment' });
+      else record('skipped', { words: 'the fault could not be applied at that time' });
     } finally {
       if (usesProcess) for (const node of nodes) this.held.delete(node);
     }
@@ -174,7 +174,7 @@ export class Injector {
         await this.each(nodes, (node) => setDiskFull(node, true));
         await wait();
         await this.each(nodes, (node) => setDiskFull(node, false));
-        return { words: `no space for ${names}` };
+        return { words: `disk full on ${names}` };
       case 'certificates': {
         const words = await this.options.control?.renewCertificates(
           dice.chance(0.5),
@@ -219,9 +219,9 @@ export class Injector {
     const names = nodes.join(', ');
     const how =
       departure === 'lost'
-        ? `${names} lost with its data, and replaced`
-        : `${names} removed, another one added`;
-    return { words: votes ? how : `${how}, which did not vote when this was over` };
+        ? `${names} lost with its data and replaced`
+        : `${names} removed and a new member added`;
+    return { words: votes ? how : `${how}; the new member was not yet a voter when the fault ended` };
   }
 
   /** Destroys a majority. The survivors are chosen only from nodes that were healthy under a leader. */

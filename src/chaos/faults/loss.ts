@@ -38,7 +38,7 @@ export async function loseEverything(context: LossContext, afterMs: number): Pro
   if (revision === undefined || signal.aborted) return undefined;
   await beginAgain(context, revision);
   const nodes = counted(control.nodes.length, 'node');
-  return `${nodes} lost with all data, and begun again with a backup of revision ${revision}`;
+  return `${nodes} lost with all data; cluster restored from a backup at revision ${revision}`;
 }
 
 /**
@@ -50,7 +50,7 @@ export async function loseMajority(context: LossContext, survivors: readonly str
   const { nodeId, revision } = await control.rescue(survivors);
   await beginAgain(context, revision);
   const lost = control.nodes.filter(({ id }) => !survivors.includes(id)).map(({ id }) => id);
-  return `${lost.join(', ')} lost for good, and begun again with revision ${revision}, which ${nodeId} had`;
+  return `${lost.join(', ')} lost permanently; cluster restored from the data of ${nodeId} at revision ${revision}`;
 }
 
 async function beginAgain({ control, clock, signal, onLoss }: LossContext, revision: number): Promise<void> {

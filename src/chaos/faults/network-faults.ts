@@ -42,8 +42,8 @@ export function networkFault(kind: NetworkFault, situation: NetworkSituation): N
           flow: (from, to) => (isNode(from) && isNode(to) && isVictim(deaf ? to : from) ? cut : undefined),
         },
         words: deaf
-          ? `${names} hears nothing of the others, which hear it`
-          : `the others hear nothing of ${names}`,
+          ? `${names} can send to the other nodes but not receive from them`
+          : `${names} can receive from the other nodes but not send to them`,
       };
     }
     case 'isolate':
@@ -53,7 +53,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkSituation): N
           flow: (from, to) =>
             isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? cut : undefined,
         },
-        words: `${names} cut off from the other nodes${kind === 'flapping' ? ', on and off' : ''}`,
+        words: `${names} cut off from the other nodes${kind === 'flapping' ? ', intermittently' : ''}`,
       };
     case 'split':
       return split(situation);
@@ -94,7 +94,7 @@ function ring({ nodes, dice }: NetworkSituation): NetworkFaultEffect {
     rule: {
       flow: (from, to) => (isNode(from) && isNode(to) && !reaches(distance(from, to)) ? cut : undefined),
     },
-    words: `${[...order, order[0]].join(order.length > 3 ? ' – ' : ' → ')}, no other way`,
+    words: `${[...order, order[0]].join(order.length > 3 ? ' – ' : ' → ')}, all other links cut`,
   };
 }
 
@@ -106,20 +106,20 @@ function impaired(
   const touches = (from: string, to: string): boolean =>
     (withClients || (nodes.includes(from) && nodes.includes(to))) &&
     (victims.includes(from) || victims.includes(to));
-  const where = `links of ${victims.join(', ')}${withClients ? ', clients too' : ''}`;
+  const where = `links of ${victims.join(', ')}${withClients ? ', including client links' : ''}`;
   if (kind === 'drop') {
     return {
       rule: {
         flow: (from, to) => (touches(from, to) && victims.includes(from) ? { mode: 'drop' } : undefined),
       },
-      words: `what ${victims.join(', ')} sends is lost${withClients ? ', to clients too' : ''}`,
+      words: `traffic from ${victims.join(', ')} dropped${withClients ? ', including to clients' : ''}`,
     };
   }
   if (kind === 'lossy') {
     const lossProbability = dice.integer(2, 20) / 100;
     return {
       rule: { flow: (from, to) => (touches(from, to) ? { lossProbability } : undefined) },
-      words: `${where}: ${Math.round(lossProbability * 100)} % of pieces wait for a retransmission`,
+      words: `${where}: ${Math.round(lossProbability * 100)} % packet loss, with retransmission`,
     };
   }
   if (dice.chance(0.5)) {
@@ -149,12 +149,12 @@ function clientsCut({ clients, victims, dice }: NetworkSituation): NetworkFaultE
     case 1:
       return {
         rule: { flow: (from, to) => (between(to, from) ? cut : undefined) },
-        words: `clients hear no answer of ${names}, which hears them`,
+        words: `requests reach ${names}, but its responses are blocked`,
       };
     default:
       return {
         rule: { refuses: (from, to) => between(from, to) },
-        words: `${names} takes no new connection of clients`,
+        words: `${names} refuses new client connections`,
       };
   }
 }

@@ -85,14 +85,12 @@ function throughput(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): s
   const shapes =
     `<path class="s-read" d="${area(reads)}"/><path class="s-write" d="${area(writes)}"/>` + unknown;
   const worst = bins.filter((bin) => bin.writes === 0).length;
-  const label =
-    `Acknowledged operations per second, up to ${grouped(most)}; ` +
-    `${counted(worst, 'interval')} of ${duration(binMs)} without an acknowledged write`;
+  const label = `Acknowledged operations per second, up to ${grouped(most)}; ${counted(worst, 'interval')} of ${duration(binMs)} without an acknowledged write`;
   return figure({
     title: 'Throughput',
     legend: [
       ['write', 'writes per second'],
-      ['read', 'reads on top of them'],
+      ['read', 'reads per second (stacked)'],
       ['unknown', 'outcome unknown'],
     ],
     label,
@@ -123,9 +121,9 @@ function latency(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
   return figure({
     title: 'Latency',
     legend: [
-      ['p50', 'half are faster'],
-      ['p99', '99 of 100 are faster'],
-      ['max', 'the slowest'],
+      ['p50', 'median'],
+      ['p99', '99th percentile'],
+      ['max', 'maximum'],
     ],
     label: `Latency of successful operations on a logarithmic scale; the slowest took ${duration(most)}`,
     evidence,
@@ -162,9 +160,9 @@ function leaders(evidence: ChaosEvidence): string {
   return figure({
     title: 'Leaders by term',
     legend: [
-      ['leader', 'leads'],
+      ['leader', 'leader'],
       ['other', 'candidate, recovering or catching up'],
-      ['down', 'no answer'],
+      ['down', 'no response'],
     ],
     label: `${counted(leaderships.length, 'term')} with a leader: ${names.join(', ')}`,
     evidence,

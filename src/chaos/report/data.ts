@@ -49,8 +49,8 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
 /** A sentence about the sampling, with a leading space. Empty if every operation is shown. */
 export function leftOutWords({ oneIn, othersOneIn }: Thinning): string {
   const shown = [
-    ...(oneIn === 1 ? [] : [`one in ${oneIn} of the successful ones`]),
-    ...(othersOneIn === 1 ? [] : [`one in ${othersOneIn} of those that failed or may have happened`]),
+    ...(oneIn === 1 ? [] : [`one in ${oneIn} successful operations`]),
+    ...(othersOneIn === 1 ? [] : [`one in ${othersOneIn} operations that failed or have an unknown outcome`]),
   ];
   return shown.length === 0 ? '' : ` It shows ${shown.join(' and ')}; history.jsonl has them all.`;
 }

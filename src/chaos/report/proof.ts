@@ -27,18 +27,18 @@ function renderProof({ name, words, proof }: Check, loadFromNs: number): string 
   const show = `data-show="${ms(from).toFixed(3)} ${ms(to).toFixed(3)}"`;
   return `<section aria-label="Proof"><h2>Proof: ${escapeHtml(name)}</h2>
 <p>${escapeHtml(words)}</p>
-<p>${enough(name, byCall.length)} A bar runs from the question to the answer.
+<p>${enough(name, byCall.length)} A bar runs from the request to the response.
 <button type="button" ${show}>Show in the timeline</button></p>
 <ol class="order">${bars.join('')}</ol>
-<div class="scroll"><table><thead><tr><th>Client</th><th>Asked</th><th>Answered</th>
-<th class="number">From</th><th class="number">Took</th></tr></thead>
+<div class="scroll"><table><thead><tr><th>Client</th><th>Request</th><th>Response</th>
+<th class="number">Start</th><th class="number">Duration</th></tr></thead>
 <tbody>${rows.join('')}</tbody></table></div></section>`;
 }
 
 function enough(name: string, count: number): string {
-  if (count === 1) return 'This one operation is enough.';
-  const minimal = name === linearizableName ? ': whoever leaves one out finds an order for the others' : '';
-  return `These ${count} of all operations are enough${minimal}.`;
+  if (count === 1) return 'This operation alone proves the violation.';
+  const minimal = name === linearizableName ? ': without any one of them, the rest are linearizable' : '';
+  return `These ${count} operations prove the violation${minimal}.`;
 }
 
 function renderBar(operation: HistoryOperation, from: number, to: number): string {
@@ -53,7 +53,7 @@ function renderBar(operation: HistoryOperation, from: number, to: number): strin
 
 function renderRow(operation: HistoryOperation, loadFromNs: number): string {
   const { c, call, ret } = operation;
-  const took = ret === null ? 'never' : duration((ret - call) / 1e6);
+  const took = ret === null ? 'no response' : duration((ret - call) / 1e6);
   return `<tr><td>${escapeHtml(c === finalClient ? 'final read' : c)}</td>
 <td class="wide mono">${escapeHtml(asked(operation))}</td>
 <td class="wide mono">${escapeHtml(answered(operation))}</td>
@@ -82,9 +82,10 @@ function asked({ op, k, v, exp }: HistoryOperation): string {
 /** Describes the response. */
 function answered({ op, out }: HistoryOperation): string {
   const revision = out.rev === undefined ? '' : ` at revision ${out.rev}`;
-  if (out.st === 'unknown') return 'unknown: it may have happened';
-  if (out.v !== undefined) return `${op === 'cas' ? 'no, it is ' : ''}${valueWords(out.v)}${revision}`;
-  if (out.st === 'fail') return 'refused, certainly not done';
+  if (out.st === 'unknown') return 'unknown: it may have been applied';
+  if (out.v !== undefined)
+    return `${op === 'cas' ? 'condition failed, the value is ' : ''}${valueWords(out.v)}${revision}`;
+  if (out.st === 'fail') return 'rejected, not applied';
   if (op === 'delete' && out.n === 0) return `nothing to delete${revision}`;
   return `done${revision}`;
 }

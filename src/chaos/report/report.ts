@@ -38,7 +38,7 @@ export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string 
 ${renderHead(evidence, verdict, figures)}
 ${renderProofs(verdict.checks, evidence.loadFromNs)}
 ${renderTimeline(data, verdict)}
-<section aria-label="Charts"><h2>The load</h2>${renderCharts(evidence)}</section>
+<section aria-label="Charts"><h2>Load</h2>${renderCharts(evidence)}</section>
 ${renderTested(verdict.tested, figures, evidence.loadFromNs)}
 <section aria-label="Checks"><h2>What was checked</h2><ul class="checks">
 ${verdict.checks.map(renderCheck).join('\n')}</ul></section>
@@ -58,7 +58,7 @@ const signs: Readonly<
   violated: { sign: '✗', words: 'failed' },
   undecided: { sign: '?', words: 'undecided' },
   skipped: { sign: '–', words: 'not checked' },
-  interrupted: { sign: '–', words: 'cut short' },
+  interrupted: { sign: '–', words: 'interrupted' },
 };
 
 function renderHead(evidence: ChaosEvidence, verdict: Verdict, figures: ChaosFigures): string {
@@ -85,9 +85,7 @@ function storyOf({ plan, convergence }: ChaosEvidence, figures: ChaosFigures): s
   const load =
     figures.loadSeconds === 0
       ? 'The load had not begun when the run ended.'
-      : `${counted(figures.clients, 'client')} wrote, read and deleted the same few keys of a cluster of ` +
-        `${plan.nodes} for ${duration(figures.loadSeconds * 1_000)}, while its processes, network and ` +
-        'disks failed.';
+      : `${counted(figures.clients, 'client')} wrote, read and deleted a few shared keys on a ${plan.nodes}-node cluster for ${duration(figures.loadSeconds * 1_000)} while faults were injected.`;
   return `${load} ${endingOf(convergence)}`;
 }
 
@@ -95,10 +93,10 @@ function endingOf(convergence: ChaosEvidence['convergence']): string {
   switch (convergence.kind) {
     case 'converged': {
       const after = duration(convergence.afterMs);
-      return `Then all was repaired, and ${after} later every node had the same state.`;
+      return `All faults were then healed, and the nodes converged ${after} later.`;
     }
     case 'not':
-      return `Then all was repaired, but the nodes did not come to one state ${convergence.reason}.`;
+      return `All faults were then healed, but the nodes did not converge ${convergence.reason}.`;
     case 'skipped':
       return '';
     default:
@@ -116,22 +114,26 @@ function facts(
   const { ok, failed, unknown, longestGapMs, longestGapAtNs } = figures;
   const rate = figures.operations / Math.max(1, figures.loadSeconds);
   return [
-    ['operations', grouped(figures.operations), `${grouped(rate)} a second, ${counted(figures.keys, 'key')}`],
+    [
+      'operations',
+      grouped(figures.operations),
+      `${grouped(rate)} per second, ${counted(figures.keys, 'key')}`,
+    ],
     ['acknowledged', grouped(ok), `${grouped(figures.acknowledgedWrites)} of them writes`],
-    ['outcome unknown', grouped(unknown), 'may have happened: checked as both'],
-    ['refused', grouped(failed), 'or a condition did not hold'],
+    ['outcome unknown', grouped(unknown), 'checked as both applied and not applied'],
+    ['failed', grouped(failed), 'rejected, or a condition was false'],
     ['faults', grouped(figures.faultsDone), skippedWords(figures.faultsSkipped)],
     [
-      'longest wait',
+      'longest write outage',
       duration(longestGapMs),
-      `without a write, from ${moment((longestGapAtNs - loadFromNs) / 1e6)} on`,
+      `starting at ${moment((longestGapAtNs - loadFromNs) / 1e6)}`,
     ],
     [
       'leader changes',
       grouped(leaderChanges.length),
-      `${grouped(unexplainedLeaderChanges)} explained by no fault`,
+      `${grouped(unexplainedLeaderChanges)} not explained by a fault`,
     ],
-    ['median latency', duration(figures.latencyMsP50), `99 of 100 below ${duration(figures.latencyMsP99)}`],
+    ['median latency', duration(figures.latencyMsP50), `99th percentile ${duration(figures.latencyMsP99)}`],
   ];
 }
 
@@ -158,7 +160,7 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
   const keys: [string, string][] = [
     ['k-write', 'write'],
     ['k-read', 'read'],
-    ['k-failed', 'refused or condition false'],
+    ['k-failed', 'rejected or condition false'],
     ['k-unknown', 'unknown'],
     ...proof,
     ['g-process', 'process fault'],
@@ -170,14 +172,13 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
   const what = `${counted(nodes.length, 'node')} and ${counted(clients.length, 'client')}`;
   const label = `Timeline of faults, ${what}`;
   return `<section aria-label="Timeline"><h2>Timeline</h2>
-<p>Every operation of every client, under the faults and the state of each node.${left} Drag to move; pinch,
-or Ctrl and the wheel, to zoom; with the keyboard arrows, + and −.</p>
+<p>The timeline has rows for the faults, the state of each node, and the operations of each client.${left} Drag or use the arrow keys to pan. To zoom, pinch, scroll with Ctrl held, or press + and −.</p>
 <div class="tools"><button type="button" data-zoom="0.5">Zoom in</button>
 <button type="button" data-zoom="2">Zoom out</button>
 <button type="button" data-zoom="all">Whole run</button></div>
 <canvas id="timeline" class="timeline" tabindex="0" role="img" aria-label="${escapeHtml(label)}"></canvas>
-<p id="readout" class="readout" aria-live="polite">Point at anything to see what it is.</p>
-<noscript><p>The timeline needs scripts; the charts below do not.</p></noscript>
+<p id="readout" class="readout" aria-live="polite">Point at an item to see its details.</p>
+<noscript><p>The timeline needs JavaScript; the charts below do not.</p></noscript>
 <ul class="legend">${legend}</ul></section>`;
 }
 
@@ -189,8 +190,8 @@ function renderFaults({ faults, loadFromNs }: ChaosEvidence, figures: ChaosFigur
   const rows = [...faults].sort((a, b) => a.fromNs - b.fromNs).map((fault) => renderFault(fault, loadFromNs));
   return `<section aria-label="Faults"><h2>${counted(figures.faultsDone, 'fault')}</h2>
 <ul class="counts">${counts.join('')}</ul>
-<details><summary>Every fault, with what was done</summary><div class="scroll"><table><thead><tr>
-<th class="number">At</th><th>Fault</th><th>What was done</th><th class="number">Lasted</th><th></th>
+<details><summary>All faults</summary><div class="scroll"><table><thead><tr>
+<th class="number">Start</th><th>Fault</th><th>Description</th><th class="number">Duration</th><th></th>
 </tr></thead>
 <tbody>${rows.join('\n')}</tbody></table></div></details></section>`;
 }
@@ -210,11 +211,9 @@ function renderAgain({ plan, clients, keys }: ChaosEvidence): string {
   const command =
     `kvorum chaos --seed ${plan.seed} --nodes ${plan.nodes} ` +
     `--seconds ${Math.round(plan.durationMs / 1_000)} --clients ${clients} --keys ${keys}`;
-  return `<footer><h2>Once more</h2>
+  return `<footer><h2>Repeat this run</h2>
 <p>The same seed plans the same ${counted(plan.faults.length, 'fault')} of ${counted(kinds.length, 'kind')} at
-the same times; what real processes make of them differs from run to run.</p>
+the same times. The processes are real, so the results differ from run to run.</p>
 <pre><code>${escapeHtml(command)}</code></pre>
-<p>Beside this file: history.jsonl has every operation on one line, for any other checker; faults.jsonl what
-was done, plan.json what was planned, verdict.json this verdict for programs, logs what each node
-said.</p></footer>`;
+<p>Other files in this directory: history.jsonl (one operation per line, for other checkers), faults.jsonl (the injected faults), plan.json (the planned faults), verdict.json (this verdict as JSON) and logs (the log of each node).</p></footer>`;
 }

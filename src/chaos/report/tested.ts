@@ -20,26 +20,26 @@ export function renderTested(tested: Tested, figures: ChaosFigures, loadFromNs: 
   return `<section aria-label="How much was tested"><h2>How much was tested</h2>
 <ul class="checks">${[
     ...measures.map(renderMeasure),
-    row('answers by kind', kindsOf(figures)),
+    row('acknowledged operations', kindsOf(figures)),
     row('contention', contentionOf(figures)),
-    row('somebody led', `${percent(ledShare)} of the time`),
+    row('had a leader', `${percent(ledShare)} of the time`),
     ...nodes.map(renderNode),
   ].join('\n')}</ul>
-${list('Leader changes that no fault explains', unexplained.map(change), 'open')}
-${list('Leader changes by faults', explained.map(change))}
-${list('Times without a leader', gaps.map(gap))}</section>`;
+${list('Leader changes not explained by a fault', unexplained.map(change), 'open')}
+${list('Leader changes caused by faults', explained.map(change))}
+${list('Periods without a leader', gaps.map(gap))}</section>`;
 }
 
 function renderMeasure({ name, found, least }: Measure): string {
   const isEnough = found >= least;
-  const floor = least === 0 ? '' : `; by length and plan there should be ${grouped(least)} or more`;
+  const floor = least === 0 ? '' : `; at least ${grouped(least)} expected for this duration and plan`;
   const words = `${grouped(found)}${floor}`;
   return row(name, words, isEnough ? 'holds' : 'undecided', isEnough ? '✓' : '–');
 }
 
 function renderNode({ id, faults, heldMs, words }: TestedNode): string {
-  const held = heldMs === 0 ? '' : `, which kept it from answering for ${duration(heldMs)}`;
-  const about = `${counted(faults, 'fault')} about it or its links${held}`;
+  const held = heldMs === 0 ? '' : `, which made it unresponsive for ${duration(heldMs)}`;
+  const about = `${counted(faults, 'fault')} on this node or its links${held}`;
   return row(id, words === '' ? about : `${about}; ${words}`);
 }
 
@@ -49,10 +49,7 @@ function kindsOf({ acknowledgedByKind }: ChaosFigures): string {
 }
 
 function contentionOf({ conflicts, unknown, carriedOver }: ChaosFigures): string {
-  return (
-    `${counted(conflicts, 'condition')} did not hold, since somebody else had written; ${grouped(unknown)} ` +
-    `of unknown outcome; ${grouped(carriedOver)} begun under one leader and acknowledged by the next`
-  );
+  return `${counted(conflicts, 'conditional write')} failed because another client had written; ${counted(unknown, 'operation')} had an unknown outcome; ${counted(carriedOver, 'write')} succeeded across a leader change`;
 }
 
 function row(name: string, words: string, type = '', sign = ''): string {
