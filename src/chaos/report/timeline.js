@@ -4,7 +4,7 @@
 //
 // It is JavaScript so that the same file serves from src and from dist. `tsconfig.browser.json` type-checks it.
 
-/** @import { TimelineData } from './timeline-format.js' */
+/** @typedef {import('./timeline-format.js').TimelineData} TimelineData */
 
 /**
  * The operations of one client, in call order. `longest` is the greatest duration among them, in milliseconds.
