@@ -87,7 +87,7 @@ function expectCutShort({ stdout }: CommandResult, out: string): void {
   const operations = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
   const hasAnswers = operations.some(({ out: { st } }) => st === 'ok');
   expect(stdout).toContain(
-    hasAnswers ? 'Cut short: what there is holds' : 'Cut short: no operation succeeded',
+    hasAnswers ? 'Cut short: no violation was found' : 'Cut short: no operation succeeded',
   );
 }
 
@@ -155,9 +155,12 @@ describe('kvorum chaos', () => {
       const restored = checks.find(({ name }) => name === 'restored');
       expect(restored?.result, restored?.words).toBe('holds');
       expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
-      expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key was left in the end$/);
+      expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key outlived its lease$/);
       const mirrored = checks.find(({ name }) => name === 'mirrored');
-      expect([mirrored?.result, mirrored?.words]).toEqual(['holds', expect.stringContaining('copied anew')]);
+      expect([mirrored?.result, mirrored?.words]).toEqual([
+        'holds',
+        expect.stringContaining('needed a full copy'),
+      ]);
     },
   );
 
@@ -312,7 +315,7 @@ describe('kvorum chaos', () => {
     expect(stderr).toMatch(words);
     expect(when === 'by itself' ? stderr : stdout).toMatch(/load process c\d ended with SIGKILL/);
     // What the process did last may be what others have read: then nothing is decided, and nothing broken.
-    const isUndecided = code === 1 && /what it did last is not known/.test(stdout);
+    const isUndecided = code === 1 && /its last operations are missing/.test(stdout);
     expect(code === expected || (expected === 130 && isUndecided), `${code} ${stdout}\n${stderr}`).toBe(true);
   });
 });
