@@ -1,5 +1,5 @@
-// Notes of a node's disk, and the faults made from them: a torn tail never touches a synced byte, damage only
-// synced ones, and a full disk is full for new files alone. On real files in a temporary folder.
+// Sync notes and the disk faults based on them, on real files in a temporary directory. A torn tail never
+// touches a synced byte, corruption touches only synced bytes, and a full disk rejects only new files.
 
 import fc from 'fast-check';
 import {
@@ -43,7 +43,7 @@ function makeWorld(): World {
   return { dataDirectory, chaosFolder, disk: withSyncNotes(new NodeDisk(dataDirectory), chaosFolder) };
 }
 
-/** What is noted of a file: the ends of what is synced and of what was written. */
+/** The recorded synced and written offsets of a file. */
 function noteOf({ chaosFolder }: World, path: string): [synced: number, written: number] {
   const note = readFileSync(join(chaosFolder, syncNoteName(path)));
   return [Number(note.readBigUInt64LE(0)), Number(note.readBigUInt64LE(8))];
@@ -72,8 +72,8 @@ function createZeroed(disk: Disk, path: string, bytes: number): Promise<DiskFile
 
 const ones = (bytes: number): Buffer => Buffer.alloc(bytes, 0xff);
 
-describe('notes', () => {
-  test('follow writes, syncs, renames and repairs, over a restart', async () => {
+describe('sync notes', () => {
+  test('track writes, syncs, renames and repairs across a restart', async () => {
     const world = makeWorld();
     const { disk } = world;
     const file = await createZeroed(disk, 'wal/unfinished.tmp', 65_536);
@@ -100,7 +100,7 @@ describe('notes', () => {
     expect(existsSync(join(world.chaosFolder, syncNoteName('wal/0000000001.wal')))).toBe(false);
   });
 
-  test('begin anew for a segment that is used again', async () => {
+  test('are reset when a segment is reused', async () => {
     const world = makeWorld();
     const { disk } = world;
     const old = await createZeroed(disk, 'wal/0000000001.wal', 65_536);
@@ -117,7 +117,7 @@ describe('notes', () => {
     expect(noteOf(world, 'wal/0000000009.wal')).toEqual([100, 100]);
   });
 
-  test('a sync covers what was written before it began, no more', async () => {
+  test('a sync covers only what was written before it began', async () => {
     const world = makeWorld();
     const file = world.disk.openSync('wal/a.wal', { create: true });
     await write(file, 0, ones(10));
@@ -128,7 +128,7 @@ describe('notes', () => {
     file.closeSync();
   });
 
-  test('held syncs wait until they are let go', async () => {
+  test('blocked syncs wait until they are released', async () => {
     const world = makeWorld();
     const file = world.disk.openSync('wal/a.wal', { create: true });
     await write(file, 0, ones(10));
@@ -146,7 +146,7 @@ describe('notes', () => {
   });
 });
 
-test('a full disk takes no new file, goes on in those that are there, and has room again after', async () => {
+test('a full disk rejects new files, allows writes to existing ones, and recovers when cleared', async () => {
   const world = makeWorld();
   const { disk } = world;
   const file = disk.openSync('wal/a.wal', { create: true });
@@ -168,11 +168,11 @@ test('a full disk takes no new file, goes on in those that are there, and has ro
   file.closeSync();
 });
 
-describe('faults of the log', () => {
+describe('disk faults', () => {
   const segment = 'wal/0000000001.wal';
   const segmentBytes = 131_072;
 
-  /** A segment of known content with notes about it. */
+  /** Creates a segment with known content and its sync note. */
   function prepare(
     syncedBytes: number,
     writtenBytes: number,
@@ -191,7 +191,7 @@ describe('faults of the log', () => {
 
   const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 
-  test('a torn tail leaves every synced byte and the length of the file alone', () => {
+  test('a torn tail changes neither synced bytes nor the file length', () => {
     let torn = 0;
     fc.assert(
       fc.property(seeds, fc.nat(60_000), fc.nat(60_000), (seed, synced, unsynced) => {
@@ -207,7 +207,7 @@ describe('faults of the log', () => {
     expect(torn).toBeGreaterThan(30);
   });
 
-  test('damage changes synced bytes that others follow, or cuts the file before their end', () => {
+  test('corruption flips a bit inside the synced data or truncates the file before the synced end', () => {
     fc.assert(
       fc.property(seeds, fc.integer({ min: 20_000, max: 100_000 }), (seed, synced) => {
         const { world, path, before } = prepare(synced, synced + 100);
@@ -227,7 +227,7 @@ describe('faults of the log', () => {
     );
   });
 
-  test('only the log in use is touched, and a log with too little in it not at all', () => {
+  test('only the current log is modified, and only if it is long enough', () => {
     const { world, path, before } = prepare(50_000, 50_100);
     const current = { formatVersion: 1, store: 'db', log: 'wal-2', catchingUp: false };
     writeFileSync(join(world.dataDirectory, 'current.json'), JSON.stringify(current));
@@ -251,7 +251,7 @@ describe('faults of the log', () => {
     expect(changed).toHaveLength(1);
   });
 
-  test('rot reaches the history of a store', () => {
+  test('rot can hit the history tables of a store', () => {
     const world = makeWorld();
     const folder = join(world.dataDirectory, 'db', 'history');
     mkdirSync(folder, { recursive: true });

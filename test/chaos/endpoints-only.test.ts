@@ -1,4 +1,4 @@
-// A client behind proxies stays behind them: it uses no address that the nodes give for each other.
+// With `endpointsOnly`, a client does not bypass its proxies by using the addresses that nodes advertise.
 
 import { expect, test } from 'vitest';
 import { ClientEngine } from '../../src/client/engine/engine.js';

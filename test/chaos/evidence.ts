@@ -1,5 +1,5 @@
-// A small chaos run as it could have been, for the tests of its verdict and its report: one key, two clients,
-// a few faults. Tests change what they are about.
+// Fixtures for the verdict and report tests: the evidence of a small run with one key, two clients and a few
+// faults. Each test overrides the part that it checks.
 
 import type { FaultRecord } from '../../src/chaos/faults/injector.js';
 import { goods, piecesOfEach, type OrderRecord } from '../../src/chaos/orders.js';
@@ -11,7 +11,7 @@ import type { WatchedRecord } from '../../src/chaos/watched.js';
 import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/file.js';
 
 const second = 1e9;
-/** When the load begins: the run has been going on for a while. */
+/** The load starts some time after the run. */
 export const loadFromNs = 2 * second;
 
 const fullShelves = { left: goods.map(() => piecesOfEach), orders: 0 };
@@ -35,7 +35,7 @@ const soundWatched: readonly WatchedRecord[] = [
   { kind: 'ended', c: 'c1.watcher', rev: 4 },
 ];
 
-/** One who had the lock once, and let it go: two revisions, which no operation of the history has. */
+/** One acquisition and release of the lock. It uses two revisions that are not in the history. */
 const soundHeld: readonly HeldRecord[] = [
   {
     kind: 'held',
@@ -49,7 +49,7 @@ const soundHeld: readonly HeldRecord[] = [
   },
 ];
 
-/** One lease that was revoked: two revisions more. */
+/** One revoked lease, which uses two more revisions. */
 const soundLeased: readonly LeasedRecord[] = [
   { name: 'c1.leaseholder/1', written: 'ok', looks: [{ found: 3, isAlive: true }], revoked: true },
 ];
@@ -68,7 +68,7 @@ export function operation(
 
 export const key = 'chaos/x/0/1';
 
-/** Two clients that write and read one key without contradiction, and the final read. */
+/** A linearizable history of two clients on one key, with the final read. */
 export function soundOperations(): HistoryOperation[] {
   return [
     operation('c1.1', { op: 'put', k: key, v: 'a' }, 100, 20, { st: 'ok', rev: 1 }),
@@ -167,7 +167,7 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
   };
 }
 
-/** A read that answers with what was overwritten before it began. */
+/** A history with a read that returns a value overwritten before the read began. */
 export function staleOperations(): HistoryOperation[] {
   return [
     ...soundOperations().slice(0, -1),
@@ -176,7 +176,7 @@ export function staleOperations(): HistoryOperation[] {
   ];
 }
 
-/** The same run under a load that is enough for its length: 40 more keys, each written and read. */
+/** The same run with enough coverage for its duration: 40 more keys, each written and read. */
 export function busyEvidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
   const more = Array.from({ length: 40 }, (_, i) => {
     const [k, rev] = [`chaos/x/1/${i}`, i + 5];

@@ -1,4 +1,4 @@
-// The output folder of a chaos run: what is in it, and what becomes of the verdict when the disk is full.
+// The output directory of a chaos run: its files, its summary, and the verdict when the disk is full.
 
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,8 +28,8 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 
 const { plan } = evidence();
 
-describe('the folder of a run', () => {
-  test('holds the evidence and the verdict', async () => {
+describe('the output directory of a run', () => {
+  test('contains the evidence and the verdict', async () => {
     const onIncomplete = vi.fn();
     const folder = new ChaosFolder(join(root, 'out'), plan, onIncomplete);
     folder.addOperations(soundOperations());
@@ -45,19 +45,19 @@ describe('the folder of a run', () => {
       .split('\n');
     expect(lines).toHaveLength(soundOperations().length);
     expect(exitCodeFor(verdict, true, false)).toBe(exitCodes.ok);
-    // Nine operations are little for eight seconds.
+    // Nine operations are too few for eight seconds.
     expect(exitCodeFor(verdict, true, true)).toBe(exitCodes.failure);
     expect(exitCodeFor(judge(busyEvidence()), true, true)).toBe(exitCodes.ok);
   });
 
-  test('is refused where a file stands', () => {
+  test('is rejected if its path is a file or it is not empty', () => {
     writeFileSync(join(root, 'file'), '');
     expect(() => new ChaosFolder(join(root, 'file'), plan, () => undefined)).toThrow(/is a file; give a new/);
     expect(() => new ChaosFolder(join(root, 'file', 'x'), plan, () => undefined)).toThrow(/which is a file/);
     expect(() => new ChaosFolder(root, plan, () => undefined)).toThrow(/is not empty/);
   });
 
-  test('counts in one way', () => {
+  test('formats all counts alike', () => {
     const many = Array.from({ length: 3_282 }, (_, i) =>
       operation('c1', { op: 'get', k: 'k' }, i, 1, { st: 'ok', v: null, ver: 0 }),
     );
@@ -68,7 +68,7 @@ describe('the folder of a run', () => {
     expect(lines).toContain('acknowledged: 3,282 get; 0 conflicts, 0 of unknown outcome');
   });
 
-  test('says how much was tested, and names each leader change that no fault explains', () => {
+  test('reports coverage and names each leader change that no fault explains', () => {
     const folder = new ChaosFolder(join(root, 'out'), plan, () => undefined);
     const linesOf = (seen: ReturnType<typeof evidence>): string =>
       folder.summary(seen, judge(seen)).join('\n');
@@ -86,11 +86,11 @@ describe('the folder of a run', () => {
 });
 
 describe.runIf(existsSync('/dev/full'))('on a full disk', () => {
-  test('the run is told once, and still gets its verdict', async () => {
+  test('the run is notified once and still gets its verdict', async () => {
     const path = join(root, 'out');
     const onIncomplete = vi.fn();
     const folder = new ChaosFolder(path, plan, onIncomplete);
-    // Before the streams have opened their files, which they do later.
+    // This runs before the streams open their files.
     for (const name of ['history.jsonl', 'faults.jsonl', 'report.html', 'verdict.json'])
       symlinkSync('/dev/full', join(path, name));
     folder.addOperations(soundOperations());

@@ -1,4 +1,4 @@
-// What holders of the one lock of a chaos run did, as they report it.
+// The lock check of a chaos run.
 
 import { describe, expect, it } from 'vitest';
 import { judgeHeld, revisionsOfHeld, type HeldRecord } from '../../src/chaos/held.js';
@@ -28,13 +28,13 @@ const sound: readonly HeldRecord[] = [
   { kind: 'write', c: 'b', token: 13, out: 'unknown' },
 ];
 
-describe('holders of a lock', () => {
-  it('had it one after the other, and wrote only while they did', () => {
+describe('the lock check', () => {
+  it('accepts holders that do not overlap and write only while they hold the lock', () => {
     expect(judgeHeld(sound)).toEqual({ problems: [], times: 2, terms: 0, writes: 2, refused: 1 });
     expect(revisionsOfHeld(sound)).toEqual({ least: 5, most: 11 });
   });
 
-  it('are judged together with those who were elected at its name', () => {
+  it('checks elected leaders together with lock holders', () => {
     const term = { ...held('c', 15, 250, 400), isElected: true };
     expect(judgeHeld([...sound, term])).toMatchObject({
       terms: 1,
@@ -42,7 +42,7 @@ describe('holders of a lock', () => {
     });
   });
 
-  it('had it at the same time, or wrote when another one had it', () => {
+  it('reports overlapping holders and writes with a stale token', () => {
     const { problems } = judgeHeld([...sound, held('c', 12, 150, 160), write('a', 10, 15)]);
     expect(problems).toEqual([
       'c acquired the lock with token 12 while a held it for another 50 ms',

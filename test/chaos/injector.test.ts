@@ -12,7 +12,10 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** What becomes of a rescue in a cluster whose nodes all run, and elect a leader after so long. */
+/**
+ * Runs a rescue fault on a healthy cluster that elects a leader after `leaderAfterMs`, and returns its
+ * outcome.
+ */
 async function rescue(leaderAfterMs: number): Promise<FaultRecord['done'][]> {
   const clock = new RunClock();
   const control: Pick<NodeControl, 'nodes' | 'rescue' | 'loseAll' | 'restore'> = {
@@ -40,11 +43,11 @@ async function rescue(leaderAfterMs: number): Promise<FaultRecord['done'][]> {
 }
 
 describe('the loss of a majority', () => {
-  test('waits for a leader that is late', async () => {
+  test('waits for a slow election', async () => {
     expect(await rescue(20_000)).toEqual(['done']);
   });
 
-  test('is skipped when none comes', async () => {
+  test('is skipped if no leader is elected', async () => {
     expect(await rescue(Infinity)).toEqual(['skipped']);
   });
 });

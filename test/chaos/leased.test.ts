@@ -1,4 +1,4 @@
-// What became of the leases of a chaos run, as their holders report it.
+// The lease check of a chaos run.
 
 import { describe, expect, it } from 'vitest';
 import { judgeLeased, revisionsOfLeased, type LeasedRecord } from '../../src/chaos/leased.js';
@@ -14,17 +14,17 @@ const revoked: LeasedRecord = {
 };
 const sound: readonly LeasedRecord[] = [
   revoked,
-  // An answer that came late may show either.
+  // A response that arrives after the lease's deadline may show all keys or none.
   { name: 'a/2', written: 'ok', looks: [alive, { found: 0, isAlive: false }], revoked: false },
   { name: 'a/3', written: 'ok', looks: [{ found: 3, isAlive: false }], revoked: false },
-  // Nothing could be read after it.
+  // The reads after the revocation failed.
   { name: 'b/1', written: 'ok', looks: [], revoked: true },
   { name: 'b/2', written: 'unknown', looks: [], revoked: true },
   { name: 'b/3', written: 'fail', looks: [], revoked: false },
 ];
 
-describe('leases', () => {
-  it('had their keys while they were alive, and lost them at once', () => {
+describe('the lease check', () => {
+  it('accepts keys that exist while the lease is alive and are deleted atomically', () => {
     expect(judgeLeased(sound, [])).toEqual({
       problems: [],
       revoked: 2,
@@ -51,11 +51,11 @@ describe('leases', () => {
       { deletion: { revision: 9, before: 1, after: 0 } },
       'did not lose its keys atomically: it had 1 before revision 9 and 0 at that revision',
     ],
-  ])('%j is refused', (wrong, words) => {
+  ])('reports %j', (wrong, words) => {
     expect(judgeLeased([{ ...revoked, ...wrong }], []).problems).toEqual([`lease a/1 ${words}`]);
   });
 
-  it('left a key behind', () => {
+  it('reports a key that outlives its lease', () => {
     expect(judgeLeased(sound, ['a/2/0']).problems).toEqual([
       'a/2/0 still exists although its lease is no longer renewed',
     ]);

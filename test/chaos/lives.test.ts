@@ -1,5 +1,5 @@
-// A cluster that lost everything in the middle of a run: what its backup held must be there once, what came
-// later must be gone, and clients go on with one history of the two.
+// The check of a cluster that is lost and restored during a run: writes in the backup exist once, later
+// writes are gone, and clients continue from that state.
 
 import { describe, expect, test } from 'vitest';
 import { ordersAfter } from '../../src/chaos/lives.js';
@@ -11,7 +11,7 @@ import { evidence, key, loadFromNs, operation } from './evidence.js';
 const raised = 2 ** 32 + 1_900_000_000 * 2 ** 20;
 const loss = { revision: 2, lostNs: loadFromNs + 4_000 * 1e6 };
 
-/** Revision 2 was the last one in the backup; all was lost at 4,000 ms. */
+/** The backup ends at revision 2, and the cluster is lost at 4,000 ms. */
 const firstLife: readonly HistoryOperation[] = [
   operation('a', { op: 'put', k: key, v: '1' }, 100, 20, { st: 'ok', rev: 1 }),
   operation('a', { op: 'get', k: key }, 200, 10, { st: 'ok', v: '1', mod: 1, ver: 1 }),
@@ -24,7 +24,7 @@ const firstLife: readonly HistoryOperation[] = [
 ];
 const secondLife: readonly HistoryOperation[] = [
   operation('b', { op: 'get', k: key }, 5_000, 10, { st: 'ok', v: '2', mod: raised + 2, ver: 2 }),
-  // What he had seen was of the lost cluster: the value is the same, the revision is not.
+  // The client's revision comes from the lost cluster, so the condition fails although the value matches.
   operation('a', { op: 'cas', k: key, v: '5', exp: '2' }, 5_100, 10, {
     ...{ st: 'fail', v: '2', ver: 2 },
     ...{ rev: raised + 2, mod: raised + 2 },
@@ -33,7 +33,7 @@ const secondLife: readonly HistoryOperation[] = [
   operation(finalClient, { op: 'get', k: key }, 9_000, 5, { st: 'ok', v: '6', mod: raised + 3, ver: 3 }),
 ];
 
-/** What the check of the second life says of these operations in it. */
+/** The result of the `restored` check for these operations after the restore. */
 function restored(second: readonly HistoryOperation[], part: object = {}): readonly [string, string] {
   const operations = [...firstLife, ...second];
   const given = { operations, loss, finalRevision: undefined, watched: [], ...part };
@@ -44,14 +44,14 @@ function restored(second: readonly HistoryOperation[], part: object = {}): reado
   return [found?.result ?? 'missing', found?.words ?? ''];
 }
 
-describe('after the loss of everything', () => {
-  test('what the backup held is there, and clients go on from it', () => {
+describe('the restore check', () => {
+  test('accepts a cluster that continues from the backup', () => {
     const [result, words] = restored(secondLife);
     expect(result, words).toBe('holds');
     expect(words).toMatch(/each of 2 acknowledged writes up to its revision exists once, 2 later ones/);
   });
 
-  test('a write of the backup that is missing is found', () => {
+  test('reports a missing write that was in the backup', () => {
     const old = operation('b', { op: 'get', k: key }, 5_000, 10, {
       ...{ st: 'ok', v: '1', ver: 1 },
       mod: raised + 1,
@@ -59,7 +59,7 @@ describe('after the loss of everything', () => {
     expect(restored([old, ...secondLife.slice(2)])[0]).toBe('violated');
   });
 
-  test('a write that came after the backup and is there all the same is found', () => {
+  test('reports a surviving write that came after the backup', () => {
     const late = operation('b', { op: 'get', k: key }, 5_000, 10, {
       ...{ st: 'ok', v: '3', ver: 3 },
       mod: raised + 3,
@@ -72,7 +72,7 @@ describe('after the loss of everything', () => {
     expect(restored([late, next, last])[0]).toBe('violated');
   });
 
-  test('a write whose outcome nobody knows may be there or not', () => {
+  test('accepts a write with an unknown outcome whether or not it survives', () => {
     const there = operation('b', { op: 'get', k: key }, 5_000, 10, {
       ...{ st: 'ok', v: '4', ver: 3 },
       mod: raised + 3,
@@ -81,7 +81,7 @@ describe('after the loss of everything', () => {
     expect(restored([there, last])[0]).toBe('holds');
   });
 
-  test('what was promised before is judged as ever', () => {
+  test('still checks the history before the loss', () => {
     const stale = operation('b', { op: 'get', k: key }, 650, 10, { st: 'ok', v: '1', mod: 1, ver: 1 });
     const operations = [...firstLife, stale, ...secondLife];
     const { checks } = judge(evidence({ operations, loss, watched: [] }));
@@ -89,7 +89,7 @@ describe('after the loss of everything', () => {
     expect(broken).toContain('linearizable');
   });
 
-  test('orders of the last moments may be there or not, earlier ones must be', () => {
+  test('requires earlier orders to survive, but not those just before the loss', () => {
     const order = { c: 's', op: 'order', out: 'done', ret: 0 } as const;
     const orders = [
       { ...order, id: 'early', call: 100, ret: 200 },

@@ -1,4 +1,4 @@
-// What must hold of orders and stock, and that what does not is found.
+// The order check of a chaos run.
 
 import { describe, expect, test } from 'vitest';
 import { checkOrders, revisionsOf, type FinalShelves, type OrderRecord } from '../../src/chaos/orders.js';
@@ -11,13 +11,13 @@ function record(
   return { c: 'c1', op, call: 5e6, ret: 6e6, out, ...part };
 }
 
-/** With as many of the last as make up for the orders. */
+/** An inventory with these orders, taken from the stock of the last item. */
 function shelves(...ids: string[]): FinalShelves {
   return { left: [20, 20, 20, 20 - ids.length], orders: ids.length, ids };
 }
 
-describe('orders and stock', () => {
-  test('add up where all is done once, and where it is not known', () => {
+describe('the order check', () => {
+  test('accepts orders applied once and orders with an unknown outcome', () => {
     const records = [
       record('open', 'done'),
       record('order', 'done', { id: 'a' }),
@@ -54,11 +54,11 @@ describe('orders and stock', () => {
     ['present although never placed', [], shelves('x'), 'order x exists but was never placed'],
     ['half done', [], { ...shelves(), left: [20, 20, 20, 19] }, 'the total is 79, expected 80'],
     ['sold twice', [], { ...shelves(), left: [20, 20, 41, -1] }, 'an item was oversold'],
-  ])('an order that is %s is found', (_name, records, final, words) => {
+  ])('reports an order that is %s', (_name, records, final, words) => {
     expect(checkOrders(records, final).join()).toContain(words);
   });
 
-  test('a look in between that does not add up is found', () => {
+  test('reports a read during the run whose totals do not add up', () => {
     const seen = { left: [20, 20, 20, 20], orders: 1 };
     const [problem] = checkOrders([record('look', 'done', { seen })], shelves());
     expect(problem).toBe(

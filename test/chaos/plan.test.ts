@@ -1,4 +1,4 @@
-// The plan of a chaos run is data from a seed; what its faults mean for the links follows from their dice.
+// A fault plan is determined by its seed, and the link rule of a network fault by the fault's own seed.
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -10,7 +10,7 @@ const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 const someFaults = fc.subarray([...faultNames], { minLength: 1 });
 
 describe('a plan', () => {
-  test('is the same for the same seed, and another for another', () => {
+  test('is the same for the same seed and differs for another seed', () => {
     const options = { nodes: 3, durationMs: 120_000, faults: faultNames };
     expect(makePlan({ ...options, seed: 5 })).toEqual(makePlan({ ...options, seed: 5 }));
     expect(makePlan({ ...options, seed: 5 })).not.toEqual(makePlan({ ...options, seed: 6 }));
@@ -27,7 +27,7 @@ describe('a plan', () => {
     );
   });
 
-  test('keeps to the faults asked for and to its time', () => {
+  test('contains only the requested faults and stays within its duration', () => {
     fc.assert(
       fc.property(seeds, someFaults, fc.integer({ min: 5_000, max: 90_000 }), (seed, faults, durationMs) => {
         const plan = makePlan({ seed, nodes: 5, durationMs, faults });
@@ -46,7 +46,7 @@ describe('a plan', () => {
   });
 });
 
-test('the first cluster is lost once, by one of the faults that do it', () => {
+test('contains only one fatal fault', () => {
   fc.assert(
     fc.property(seeds, someFaults, (seed, faults) => {
       const plan = makePlan({ seed, nodes: 3, durationMs: 120_000, faults });
@@ -58,7 +58,7 @@ test('the first cluster is lost once, by one of the faults that do it', () => {
   );
 });
 
-describe('a fault of the network', () => {
+describe('a network fault', () => {
   const clients = ['c1', 'c2'];
   const kinds: NetworkFault[] = [
     'one-way',
@@ -72,7 +72,7 @@ describe('a fault of the network', () => {
     'clients',
   ];
 
-  test.each(kinds)('%s touches somebody, and does what its name says', (kind) => {
+  test.each(kinds)('%s affects at least one link in the way that its name describes', (kind) => {
     fc.assert(
       fc.property(seeds, fc.constantFrom(3, 5), fc.nat(4), (seed, size, pick) => {
         const nodes = Array.from({ length: size }, (_, index) => `n${index + 1}`);
@@ -94,7 +94,7 @@ describe('a fault of the network', () => {
         }
         const cuts = pairs.filter(([from, to]) => cut(from, to)).length;
         if (kind === 'one-way') expect(cuts).toBe(size - 1);
-        // Everybody reaches two others, or with three nodes one.
+        // Each node reaches two others, or one in a three-node cluster.
         if (kind === 'ring') expect(cuts).toBe(size === 3 ? 3 : size * (size - 3));
         if (kind === 'split') expect(cuts).toBeGreaterThanOrEqual(2 * (size - 1));
         const all = [...nodes, ...clients];

@@ -1,5 +1,5 @@
-// The TCP proxy on real sockets: what passes is unchanged and in order, what is held arrives later, what is
-// dropped takes its connection with it, and a node that is away is an answer too.
+// The TCP proxy on real sockets: forwarded bytes are unchanged and in order, held bytes arrive later, dropped
+// bytes break the connection, and an unreachable node causes a reset.
 
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -23,7 +23,7 @@ interface World {
   readonly accepted: Socket[];
 }
 
-/** A node that sends back what it hears, behind a proxy. */
+/** Starts an echo server behind a proxy. */
 async function startWorld(): Promise<World> {
   const accepted: Socket[] = [];
   const node = createServer({ allowHalfOpen: true }, (socket) => {
@@ -76,7 +76,7 @@ describe('a proxy', () => {
     expect(dialer.error).toBeUndefined();
   });
 
-  test('holds one direction only, tells nobody, and delivers everything in order after', async () => {
+  test('silently holds one direction, then delivers everything in order', async () => {
     const { proxy, port, accepted } = await startWorld();
     const dialer = new Dialer(port);
     dialer.socket.write('a');
@@ -86,7 +86,7 @@ describe('a proxy', () => {
     await until(() => (accepted[0]?.bytesRead ?? 0) === 2, 'the second byte at the node');
     await aWhile();
     expect(dialer.text).toBe('a');
-    // Not even the end of the node's process is seen through a cut.
+    // A cut hides even the node's closing of the connection.
     accepted[0]?.destroy();
     await aWhile();
     expect(dialer.ended).toBe(false);
@@ -95,7 +95,7 @@ describe('a proxy', () => {
     expect(dialer.text).toBe('ab');
   });
 
-  test('holds a bounded amount and stops the sender then', async () => {
+  test('buffers a bounded amount, then applies backpressure', async () => {
     const { proxy, port, accepted } = await startWorld();
     const dialer = new Dialer(port);
     proxy.setFlows({ ...freeFlow, mode: 'hold' }, freeFlow);
@@ -107,12 +107,12 @@ describe('a proxy', () => {
       left = dialer.socket.writableLength;
       await aWhile();
     } while (dialer.socket.writableLength !== left);
-    // What the system's buffers and the proxy do not take stays with the sender.
+    // What does not fit in the kernel and proxy buffers stays with the sender.
     expect(left).toBeGreaterThan(32 * 1_048_576);
     expect(accepted[0]?.bytesRead ?? 0).toBe(0);
   });
 
-  test('ends a connection of which bytes were dropped, and never passes later ones on', async () => {
+  test('closes a connection that dropped bytes and never forwards later ones', async () => {
     const { proxy, port, accepted } = await startWorld();
     const dialer = new Dialer(port);
     dialer.socket.write('a');
@@ -127,7 +127,7 @@ describe('a proxy', () => {
     expect(dialer.text).toBe('a');
   });
 
-  test('a drop without traffic costs nothing', async () => {
+  test('keeps a connection that was idle during a drop', async () => {
     const { proxy, port } = await startWorld();
     const dialer = new Dialer(port);
     dialer.socket.write('a');
@@ -138,7 +138,7 @@ describe('a proxy', () => {
     await until(() => dialer.text === 'ab', 'the second byte');
   });
 
-  test('delays, throttles and loses without changing the order', async () => {
+  test('preserves the order under delay, throttling and packet loss', async () => {
     const { proxy, port } = await startWorld();
     const dialer = new Dialer(port);
     const flow = { mode: 'pass', delayMs: 10, lossProbability: 0.3, bytesPerSecond: 50_000 } as const;
@@ -153,11 +153,11 @@ describe('a proxy', () => {
     }
     await until(() => dialer.received.length === expected.length, 'all pieces');
     expect(dialer.text).toBe(expected);
-    // 3,000 bytes at 50,000 a second, and 10 ms, both twice.
+    // 3,000 bytes at 50,000 per second plus a 10 ms delay, in each direction.
     expect(performance.now() - startMs).toBeGreaterThan(70);
   });
 
-  test('what waits in a slow flow does not wait any more when the flow is free again', async () => {
+  test('releases delayed bytes as soon as the fault ends', async () => {
     const { proxy, port } = await startWorld();
     const dialer = new Dialer(port);
     proxy.setFlows({ ...freeFlow, bytesPerSecond: 10 }, freeFlow);
@@ -168,7 +168,7 @@ describe('a proxy', () => {
     await until(() => dialer.text.length === 10_000, 'what waited');
   });
 
-  test('refuses new connections and keeps the old; resets all when told', async () => {
+  test('can refuse new connections while keeping open ones, and reset all of them', async () => {
     const { proxy, port } = await startWorld();
     const old = new Dialer(port);
     old.socket.write('a');
@@ -185,7 +185,7 @@ describe('a proxy', () => {
     expect(proxy.openConnections).toBe(0);
   });
 
-  test('a node that is away answers like one: with a reset', async () => {
+  test('resets the connection when the node is unreachable', async () => {
     const { port, node } = await startWorld();
     node.close();
     await once(node, 'close');
@@ -196,7 +196,7 @@ describe('a proxy', () => {
 });
 
 describe('links', () => {
-  test('several faults at once leave what all of them leave', async () => {
+  test('combine the effects of concurrent faults', async () => {
     const { node } = await startWorld();
     const { port } = node.address() as { port: number };
     const links = new Links([{ id: 'n1', address: `127.0.0.1:${port}` }], ['c1', 'c2'], 1);

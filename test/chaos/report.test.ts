@@ -11,7 +11,7 @@ import { judge } from '../../src/chaos/verdict.js';
 import { busyEvidence, evidence, fault, operation, staleOperations } from './evidence.js';
 import { foreignRun, hostile, report, script } from './reports.js';
 
-/** What a key, the name of a node or a message could be. */
+/** Hostile values for a key, a node name or a message. */
 const hostileTexts = {
   'an element in a quoted attribute': hostile,
   'an attribute in single quotes': `' onmouseover='${script}' x='`,
@@ -22,7 +22,7 @@ const hostileTexts = {
   'what is not seen': 'a\u0000b\u001b]0;c\u0007d\u2028e\u2066f\u200bg\ufeff\u0085\u00ad',
 } as const;
 
-/** The tags of a page with the names of their attributes, as a browser reads them; no text, no value. */
+/** The page's tags and attribute names as a browser parses them, without text or values. */
 function skeleton(html: string): string[] {
   const body = html.replace(/(<script[^>]*>)[^]*?<\/script>/g, '$1</script>');
   return (body.match(/<[!/a-z](?:"[^"]*"|'[^']*'|[^"'>])*>/gi) ?? []).map((tag) =>
@@ -31,7 +31,7 @@ function skeleton(html: string): string[] {
 }
 
 describe('the report', () => {
-  test('says the verdict first, then figures, timeline, charts, checks and faults', () => {
+  test('shows the verdict first, then statistics, timeline, charts, checks and faults', () => {
     const html = report();
     const order = [
       '<h1>Nothing broke, but little was tested: 9 operations through 2 faults',
@@ -58,7 +58,7 @@ describe('the report', () => {
     for (const figure of ['<dd>7<small>', '<dd>1<small>', '<dd>5.0 s<small>']) expect(html).toContain(figure);
   });
 
-  test('shows the smallest proof of a violation, explained', () => {
+  test('shows and explains the minimal proof of a violation', () => {
     const html = report({ operations: staleOperations() });
     expect(html).toContain('A guarantee was broken: linearizable');
     expect(html).toContain('Proof: linearizable');
@@ -69,23 +69,23 @@ describe('the report', () => {
     expect(html.indexOf('<h2>Proof')).toBeLessThan(html.indexOf('<h2>Timeline</h2>'));
   });
 
-  test('needs nothing from anywhere', () => {
+  test('loads no external resource', () => {
     for (const html of [report(), report({ operations: staleOperations() })]) {
       expect(html).not.toMatch(/(src|href)\s*=|@import|url\(|https?:|<link|<iframe/i);
       expect(html).toContain("default-src 'none'");
     }
   });
 
-  test.each(Object.entries(hostileTexts))('keeps what came from outside out of the page: %s', (_, text) => {
+  test.each(Object.entries(hostileTexts))('escapes untrusted text: %s', (_, text) => {
     const html = report(foreignRun(text));
     expect(skeleton(html)).toEqual(skeleton(report(foreignRun('harmless'))));
     expect(html.match(/<script/g)).toHaveLength(2);
     expect(html.match(/<\/script>/g)).toHaveLength(2);
-    // No character that is not seen, or turns its line around.
+    // No invisible or bidirectional control character remains.
     expect(html).not.toMatch(/[^\P{C}\n]/u);
   });
 
-  test('tells in green that nothing broke only when enough was tested', () => {
+  test('shows a green pass only when coverage is sufficient', () => {
     const head = (seen: ChaosEvidence): string => renderReport(seen, judge(seen)).replace(/<dl[^]*/, '');
     expect(head(busyEvidence())).toMatch(/class="verdict holds">\s*<p class="sign">✓ passed</);
     expect(head(busyEvidence())).not.toContain('"verdict undecided"');
@@ -93,7 +93,7 @@ describe('the report', () => {
     expect(head(evidence())).not.toContain('"verdict holds"');
   });
 
-  test('tells when a run was cut short, did nothing, or did not recover', () => {
+  test('reports a run that was interrupted, did nothing, or did not recover', () => {
     const empty = {
       operations: [],
       held: [],
@@ -107,7 +107,7 @@ describe('the report', () => {
     expect(report({ convergence: { kind: 'not', reason: 'no leader' } })).toContain('did not converge');
   });
 
-  test('its timeline has every operation where it was', () => {
+  test('encodes every operation with its time in the timeline', () => {
     const data = timelineData(evidence(), new Set());
     expect(data.clients).toEqual(['c1.1', 'c1.2', 'final']);
     expect(data.keys).toEqual(['1']);
@@ -122,9 +122,12 @@ describe('the report', () => {
   });
 });
 
-describe('a timeline of too many operations', () => {
+describe('a timeline with too many operations', () => {
   const outcomes = { ok: { st: 'ok' }, fail: { st: 'fail' }, unknown: { st: 'unknown' } } as const;
-  /** Evenly mixed; how many are shown of each status, as the page says it, and what is left of the proof. */
+  /**
+   * Mixes the outcomes evenly. Returns the count shown per status, the sampling note, and what remains of the
+   * proof.
+   */
   const shownOf = (counts: Readonly<Record<keyof typeof outcomes, number>>) => {
     const entries = Object.entries(counts) as [keyof typeof outcomes, number][];
     const operations = entries.flatMap(([status, count]) =>
@@ -141,7 +144,7 @@ describe('a timeline of too many operations', () => {
     return { data, words: leftOutWords(data), shown: shown.map(({ length }) => length), proven, lane };
   };
 
-  test('thins out what went well before anything else', () => {
+  test('samples successful operations first', () => {
     const few = shownOf({ ok: 1_000, fail: 200, unknown: 300 });
     expect([few.words, few.shown]).toEqual(['', [1_000, 200, 300]]);
     const { words, shown, proven } = shownOf({ ok: 300_000, fail: 20_000, unknown: 80_000 });
@@ -151,7 +154,7 @@ describe('a timeline of too many operations', () => {
     expect(proven).toHaveLength(3);
   });
 
-  test('then what failed and what is unknown, evenly, so that the page stays bounded', () => {
+  test('then samples failed and unknown operations evenly, to bound the page size', () => {
     const { words, shown, proven, lane } = shownOf({ ok: 90, fail: 150_000, unknown: 200_000 });
     const others = 'one in 2 operations that failed or have an unknown outcome';
     expect(words).toBe(` It shows ${others}; history.jsonl has them all.`);
@@ -159,7 +162,7 @@ describe('a timeline of too many operations', () => {
     expect(lane.length).toBeLessThanOrEqual(250_003);
     expect(lane.length).toBeGreaterThan(170_000);
     expect(proven).toHaveLength(3);
-    // From one to the next, in microseconds: no hole anywhere.
+    // The gaps between consecutive operations, in microseconds, stay small.
     expect(lane.reduce((longest, [since = 0]) => Math.max(longest, since), 0)).toBeLessThan(1_000);
     const both = shownOf({ ok: 200_000, fail: 260_000, unknown: 0 });
     expect(both.words).toBe(
@@ -169,7 +172,7 @@ describe('a timeline of too many operations', () => {
   });
 });
 
-/** Of each client its operations: since the one before, how long, flags and key. */
+/** Decodes each client's operations: time since the previous one, duration, flags and key. */
 function decode({ clients, operations }: TimelineData): number[][][] {
   const bytes = Buffer.from(operations, 'base64');
   let place = 0;
@@ -186,7 +189,7 @@ function decode({ clients, operations }: TimelineData): number[][][] {
   return lanes;
 }
 
-test('figures and text for people', () => {
+test('numbers, durations and HTML text are formatted for display', () => {
   expect([0, 999, 1_000, 1_234_567].map(grouped)).toEqual(['0', '999', '1,000', '1,234,567']);
   expect([0.25, 5.21, 217, 4_230, 61_000, 600_000].map(duration)).toEqual([
     '250 µs',

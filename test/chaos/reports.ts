@@ -13,7 +13,7 @@ export const report = (part: Partial<ChaosEvidence> = {}): string => {
 export const script = `document.title='broken'`;
 export const hostile = `"><img src=x onerror="${script}"></script><script>${script}</script>\u202e`;
 
-/** A run in which every text that comes from outside is this one; names of nodes end differently. */
+/** A run that uses `text` for every untrusted string. Node names get distinct suffixes. */
 export function foreignRun(text: string): Partial<ChaosEvidence> {
   const node = (id: string): string => `${text}${id}`;
   const { phases, leaderships, faults } = evidence();

@@ -1,4 +1,4 @@
-// The shop of a chaos run orders as the example does, so that what a run proves holds of the example.
+// The shop workload uses the same transaction as the orders example, so chaos runs also verify the example.
 
 import { expect, test } from 'vitest';
 import { orderWithin } from '../../src/chaos/load/shop.js';
@@ -14,7 +14,7 @@ interface Example {
   ): Promise<void>;
 }
 
-/** What a transaction reads and writes, in its order, when so many books are left. */
+/** The reads and writes of a transaction, in order, when `left` books are in stock. */
 async function stepsOf(run: Transaction, left: number): Promise<string[]> {
   const steps: string[] = [];
   const scope = {

@@ -1,5 +1,5 @@
-// How much a run tested, and whether a fault explains that leaders changed: one that was in the old leader's
-// way does, one somewhere else or long ago does not.
+// The coverage of a run, and the attribution of leader changes to faults. Only a recent fault that obstructed
+// the old leader explains a change.
 
 import { describe, expect, test } from 'vitest';
 import { leadershipOf } from '../../src/chaos/leadership.js';
@@ -18,7 +18,7 @@ function phase(node: string, condition: string, from: number, to: number): NodeP
   return { node, condition, term: 2, fromNs: at(from), toNs: at(to) };
 }
 
-/** n1 leads until 4.0 s, n2 from 4.5 s on; all three answer all the time. */
+/** n1 leads until 4.0 s and n2 from 4.5 s. All three nodes respond throughout. */
 function changed(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
   return evidence({
     faults: [],
@@ -73,7 +73,7 @@ describe('a leader change', () => {
       ...links(['n1', 'n3'], ['n2', 'n3']),
       ...during,
     });
-    // The one that was killed takes seconds to come back.
+    // The killed node takes seconds to recover.
     const phases = [
       phase('n1', 'leader', -1, 4.1),
       phase('n1', 'follower', 4.1, 9),
@@ -86,7 +86,7 @@ describe('a leader change', () => {
     expect(explainedBy({ faults: [killed], phases })).toEqual([]);
   });
 
-  test('that no fault explains comes with what the old leader said, or that it was silent', () => {
+  test("without an explaining fault shows the old leader's warning, or that it did not respond", () => {
     const reason = (part: Partial<ChaosEvidence>): string =>
       leadershipOf(changed(part)).changes[0]?.reason ?? '';
     const words = 'the disk is slow: a sync took 900 ms';
@@ -107,7 +107,7 @@ describe('a leader change', () => {
   });
 });
 
-test('a leadership between two looks is heard of, and when it ended', () => {
+test('a leadership between two polls is recorded with its end', () => {
   const observer = new Observer([], undefined, new RunClock());
   observer.leaderChanged('n1', 'n1', 2);
   observer.leaderChanged('n2', 'n1', 2);
@@ -121,13 +121,13 @@ test('a leadership between two looks is heard of, and when it ended', () => {
   expect(observer.problems).toEqual(['n2 and n3 both lead in term 3']);
 });
 
-describe('a time without a leader', () => {
+describe('a period without a leader', () => {
   const lateLeader = [
     { term: 2, node: 'n1', fromNs: at(-1), toNs: at(1) },
     { term: 3, node: 'n2', fromNs: at(6), toNs: at(9) },
   ];
 
-  test('has its reason in the faults that left no majority', () => {
+  test('is explained by the faults that prevented a quorum', () => {
     const down = fault({ kind: 'pause', nodes: ['n1', 'n2'], fromNs: at(1), toNs: at(5.5) });
     const { gaps, ledShare } = leadershipOf(changed({ leaderships: lateLeader, faults: [down] }));
     expect(ledShare).toBeCloseTo(3 / 8);
@@ -135,7 +135,7 @@ describe('a time without a leader', () => {
     expect(gaps[0]?.reason).toBe('no quorum was possible: fault 1 (pause: n1, n2)');
   });
 
-  test('has its reason in what nodes said when faults leave a majority', () => {
+  test("is explained by the nodes' warnings when a quorum was possible", () => {
     const words = 'no leader: n1 is not connected, n3 refuses, it hears from a leader';
     const killed = fault({ kind: 'kill', nodes: ['n1'], fromNs: at(1), toNs: at(1.5) });
     const troubles = [
@@ -149,8 +149,8 @@ describe('a time without a leader', () => {
   });
 });
 
-describe('how much was tested', () => {
-  test('is enough or not by what the length and the plan ask for', () => {
+describe('coverage', () => {
+  test('is compared with minimums derived from the duration and the plan', () => {
     const enough = testedOf(busyEvidence());
     expect(enough.isEnough).toBe(true);
     expect(enough).toMatchObject({ unexplainedLeaderChanges: 0, leaderChanges: [{ from: 'n1', to: 'n2' }] });
@@ -164,12 +164,13 @@ describe('how much was tested', () => {
     expect(testedOf(longer).words).toMatch(
       /44 writes \(minimum 240\).* There was no leader for 8\d % of the time/,
     );
-    // A run that was cut short is measured by what it had time for; one that did nothing is never enough.
+    // An interrupted run is measured against its actual duration. A run that did nothing never has enough
+    // coverage.
     expect(testedOf({ ...longer, loadToNs: at(8) }).isEnough).toBe(true);
     expect(testedOf(evidence({ operations: [], loadToNs: loadFromNs })).isEnough).toBe(false);
   });
 
-  test('names nodes that no fault was about, and those that gave no answer without one', () => {
+  test('names nodes that no fault hit, and nodes that were unresponsive without a fault', () => {
     const phases = [phase('n1', 'leader', -1, 9), phase('n2', 'follower', -1, 9), phase('n3', 'down', 2, 5)];
     const faults = [fault({ kind: 'kill', nodes: ['n2'] })];
     const words = testedOf(evidence({ phases, faults })).nodes.map((node) => node.words);
@@ -181,16 +182,16 @@ describe('how much was tested', () => {
   });
 });
 
-test('writes that were carried over to the next leader are counted', () => {
+test('counts writes that succeeded across a leader change', () => {
   const put = (atMs: number, tookMs: number): HistoryOperation =>
     operation('c9', { op: 'put', k: 'k', v: `${atMs}` }, atMs, tookMs, { st: 'ok' });
-  // The next one is there from 4.5 s on.
+  // The next leader starts at 4.5 s.
   const operations = [put(100, 50), put(4_000, 400), put(4_400, 300), put(4_499, 2), put(4_600, 900)];
   expect(figuresOf(changed({ operations })).carriedOver).toBe(2);
   expect(figuresOf(changed({ operations, leaderships: [] })).carriedOver).toBe(0);
 });
 
-test('labels of nodes are short and tell them apart', () => {
+test('node labels are short and distinct', () => {
   expect(shortLabels(['n1', 'n2', 'n3'])).toEqual(['n1', 'n2', 'n3']);
   expect(shortLabels(['orders-node-1.internal', 'orders-node-2.internal'])).toEqual(['…1…', '…2…']);
   expect(shortLabels(['alphabetical', 'beta', 'alphabetic'])).toEqual(['no. 1', 'no. 2', 'no. 3']);

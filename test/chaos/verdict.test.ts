@@ -1,4 +1,4 @@
-// What a chaos run is judged by: a sound one passes, and each thing that must not be is found by its check.
+// The verdict of a chaos run: a valid run passes, and each kind of violation is found by its check.
 
 import { describe, expect, test } from 'vitest';
 import type { FaultRecord } from '../../src/chaos/faults/injector.js';
@@ -25,7 +25,7 @@ function judged(part: Partial<ChaosEvidence>): Verdict {
 }
 
 describe('a verdict', () => {
-  test('a sound run holds', () => {
+  test('a valid run passes', () => {
     const verdict = judge(evidence());
     expect(verdict.result).toBe('holds');
     expect(named(verdict, 'holds')).toHaveLength(verdict.checks.length);
@@ -33,7 +33,7 @@ describe('a verdict', () => {
     expect(judge(busyEvidence()).words).toMatch(/^Every guarantee held: 129 operations through 2 faults/);
   });
 
-  test('a run in which nothing succeeded shows nothing', () => {
+  test('a run in which nothing succeeded is undecided', () => {
     const none = { operations: [], orders: [], held: [], leased: [], finalRevision: 0 };
     expect(judged(none).result).toBe('undecided');
     expect(judged(none).words).toMatch(/no operation succeeded \(0 operations through/);
@@ -52,7 +52,7 @@ describe('a verdict', () => {
     expect(named(judged({ leaderships: [] }), 'skipped')).toEqual(['replicas agree']);
   });
 
-  test('counts in words that read well', () => {
+  test('counts use the right plural and digit grouping', () => {
     const words = (part: Partial<ChaosEvidence>, name: string): string | undefined =>
       judged(part).checks.find((check) => check.name === name)?.words;
     const one = evidence().leaderships.slice(0, 1);
@@ -90,7 +90,7 @@ describe('a verdict', () => {
     expect(named(verdict, 'violated')).toContain('linearizable');
   });
 
-  test('a cluster that followed and has other keys is found', () => {
+  test('a mirror with different keys is found', () => {
     const mirrored = { keys: 20, different: [], timesAnew: 0 };
     expect(named(judged({ mirrored }), 'holds')).toContain('mirrored');
     const verdict = judged({ mirrored: { ...mirrored, different: ['a', 'b'] } });
@@ -101,7 +101,7 @@ describe('a verdict', () => {
     });
   });
 
-  test('two who had one lock at a time are found', () => {
+  test('two simultaneous lock holders are found', () => {
     const [first] = evidence().held;
     if (first?.kind !== 'held') throw new Error('the evidence has no lock holder');
     const held = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
@@ -112,7 +112,7 @@ describe('a verdict', () => {
     );
   });
 
-  test('a lease that ended early is found, and one that never did', () => {
+  test('a lease that ended early or never ended is found', () => {
     const leased = evidence().leased.map((record) => ({ ...record, looks: [{ found: 0, isAlive: true }] }));
     expect(named(judged({ leased }), 'violated')).toEqual(['leases']);
     expect(named(judged({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
@@ -120,7 +120,7 @@ describe('a verdict', () => {
     expect(unread?.words).toMatch(/^1 lease with keys, .* the final read failed$/);
   });
 
-  test('a write that was applied twice is found by its versions and by the count', () => {
+  test('a write applied twice is found by key versions and by the revision count', () => {
     const operations = soundOperations();
     operations[operations.length - 1] = operation('final', { op: 'get', k: key }, 9_000, 5, {
       st: 'ok',
@@ -129,20 +129,20 @@ describe('a verdict', () => {
       ver: 2,
     });
     expect(named(judged({ operations, finalRevision: 9 }), 'violated')).toContain('exactly once');
-    // Four acknowledged and two of the lock, one unknown: eight are too many, five too few.
+    // The acknowledged writes and the one with an unknown outcome bound the final revision on both sides.
     expect(judged({ finalRevision: 9 }).result).toBe('holds');
     for (const finalRevision of [7, 10]) {
       expect(named(judged({ finalRevision }), 'violated')).toEqual(['exactly once']);
     }
   });
 
-  test('replicas that differ, a cluster that stays apart and a node that ends are found', () => {
+  test('diverging replicas, failure to converge and an unexpected exit are found', () => {
     expect(named(judged({ problems: ['n1 and n2 both lead in term 3'] }), 'violated')).toEqual([
       'replicas agree',
     ]);
     const apart = judged({ convergence: { kind: 'not', reason: 'no leader' }, finalRevision: undefined });
     expect(named(apart, 'violated')).toEqual(['recovers']);
-    // What could be read is compared all the same.
+    // The keys that could be read are still compared.
     expect(named(apart, 'skipped')).toEqual([]);
     const unread = { convergence: { kind: 'not', reason: 'no leader' }, unreadKeys: [key] } as const;
     const operations = soundOperations().slice(0, -1);
@@ -156,7 +156,7 @@ describe('a verdict', () => {
       judged({ exits: [{ ...exit, failure: { code, isOutOfSpace } }], faults }).result;
     expect(failed('INTERNAL', false)).toBe('violated');
     expect(failed('DISK', true)).toBe('holds');
-    // What is said is for people: it decides nothing.
+    // Log text is only for display and does not affect the verdict.
     const words = { ...exit, lastLine: 'cannot create x: ENOSPC' };
     expect(named(judged({ exits: [words] }), 'violated')).toEqual(['nodes stay up']);
     expect(failed('CORRUPT', false)).toBe('violated');
@@ -164,7 +164,7 @@ describe('a verdict', () => {
     expect(failed('CORRUPT', false, [fault({ kind: 'rot', nodes: ['n2'] })])).toBe('violated');
   });
 
-  test('damage that nobody notices is found', () => {
+  test('undetected corruption is found', () => {
     const damage = fault({ kind: 'damage', words: 'bit 3 of byte 9 flipped' });
     const noticed = (atNs: number): ChaosEvidence['noticed'] => [{ nodeId: 'n1', atNs }];
     expect(named(judged({ faults: [damage] }), 'violated')).toEqual(['damage is noticed']);
@@ -175,7 +175,7 @@ describe('a verdict', () => {
     expect(named(both, 'violated')).toHaveLength(1);
   });
 
-  test('nothing is called broken that may be the work of operations that are missing', () => {
+  test('a violation that missing operations could explain is undecided', () => {
     const part = { interrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
     const lostLoad = 'load process c3 ended with SIGTERM';
     expect(judged({ ...part, lostLoad }).result).toBe('interrupted');
@@ -183,11 +183,11 @@ describe('a verdict', () => {
     expect(verdict.result).toBe('undecided');
     const found = verdict.checks.find(({ name }) => name === 'linearizable');
     expect(found?.words).toMatch(/^load process c3 ended with SIGTERM, so its last operations are missing/);
-    // What the nodes say of themselves does not depend on it.
+    // Violations in the nodes' own status do not depend on the history.
     expect(judged({ ...part, lostLoad, problems: ['n1 and n2 both lead'] }).result).toBe('violated');
   });
 
-  test('a run that was cut short is not called good', () => {
+  test('an interrupted run does not pass', () => {
     const part = { interrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
     expect(judged(part).result).toBe('interrupted');
     expect(judged({ ...part, operations: staleOperations() }).result).toBe('violated');

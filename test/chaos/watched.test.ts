@@ -1,4 +1,4 @@
-// What watchers of a chaos run were told, against the writes that were acknowledged.
+// The watch check of a chaos run, which compares received events with acknowledged writes.
 
 import { describe, expect, it } from 'vitest';
 import { isEffectiveWrite } from '../../src/chaos/report/figures.js';
@@ -12,14 +12,14 @@ function problemsOf(records: readonly WatchedRecord[]): string {
   return judgeWatched(records, writes).problems.join('; ');
 }
 
-describe('watchers of a run', () => {
-  it('have every acknowledged write, and how long it took', () => {
+describe('the watch check', () => {
+  it('accepts a watcher that received every acknowledged write, and measures the delays', () => {
     const facts = judgeWatched(watched, writes);
     expect(facts).toMatchObject({ problems: [], watchers: 1, changes: 4, expected: 4, gone: 0 });
     expect(facts.delaysMs.map(Math.round)).toEqual([988, 1_785, 6_820, 6_880]);
   });
 
-  it('lack one, have one twice, late, or otherwise than it was written', () => {
+  it('reports a missing, duplicate, reordered or altered event', () => {
     const [begun, one, two, ...rest] = watched as [WatchedRecord, WatchedRecord, WatchedRecord];
     expect(problemsOf([begun, one, ...rest])).toBe('c1.watcher missed revision 2 (cas chaos/x/0/1)');
     expect(problemsOf([begun, one, two, two, ...rest])).toMatch(/received revision 2 of \S+ twice/);
@@ -32,7 +32,7 @@ describe('watchers of a run', () => {
     );
   });
 
-  it('need not have what was written before they began, after they ended, or when history was gone', () => {
+  it('does not require writes from before the start, after the end, or in a compacted range', () => {
     const [begun, one, two, three, four] = watched as WatchedRecord[];
     expect(problemsOf([{ ...begun, rev: 2 }, three, four] as WatchedRecord[])).toBe('');
     expect(problemsOf([begun, one, two] as WatchedRecord[])).toBe('');
