@@ -276,8 +276,8 @@ describe('the membership entry', () => {
     for (let length = 0; length < payload.length; length++) {
       expect(() => decodeMembers(payload.subarray(0, length))).toThrow(KvorumError);
     }
-    expect(() => decodeMembers(encodeMembers(of()))).toThrow(/nobody votes/);
-    expect(() => decodeMembers(encodeMembers(of(member('n1'), member('n1'))))).toThrow(/there twice/);
+    expect(() => decodeMembers(encodeMembers(of()))).toThrow(/it has no voters/);
+    expect(() => decodeMembers(encodeMembers(of(member('n1'), member('n1'))))).toThrow(/listed twice/);
   });
 });
 
