@@ -201,7 +201,7 @@ function blameStoreForGap<T>(store: string, openLog: () => T): T {
   try {
     return openLog();
   } catch (cause) {
-    const gap = KvorumError.is(cause, 'CORRUPT') && /the log begins after entry .*/.exec(cause.message)?.[0];
+    const gap = KvorumError.is(cause, 'CORRUPT') && cause.details['gap'];
     if (typeof gap !== 'string') throw cause;
     const files = readdirSync(store).filter((name) => name.endsWith('.log'));
     const message = `the store ${store} is truncated (${files.join(', ') || 'its .log file is missing'}): ${gap}`;

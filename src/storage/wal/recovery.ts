@@ -323,11 +323,9 @@ class Recovery {
       );
     }
     if (index.baseIndex > appliedIndexFloor) {
-      throw corruptLog(
-        active.path,
-        this.offset,
-        `the log begins after entry ${index.baseIndex}, but the store has applied only ${appliedIndexFloor}`,
-      );
+      const gap = `the log begins after entry ${index.baseIndex}, but the store has applied only ${appliedIndexFloor}`;
+      const { message, details } = corruptLog(active.path, this.offset, gap);
+      throw new KvorumError('CORRUPT', message, { details: { ...details, gap } });
     }
     this.repair();
     settle(last.segment, last.batch);
