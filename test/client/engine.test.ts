@@ -356,7 +356,9 @@ describe('connections', () => {
     harness.world.run(50);
     for (const call of calls) {
       expect(call.verdict).toBe('UNSUPPORTED none');
-      expect(call.error.message).toContain('older version, which knows format level 1, and this is of 2');
+      expect(call.error.message).toContain(
+        'older version, which knows format level 1, but this request needs level 2',
+      );
     }
     expect(harness.world.openLinks[0]?.messagesSent).toBe(messages);
   });

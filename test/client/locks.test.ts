@@ -317,7 +317,7 @@ describe('a lock', () => {
       await places[0]?.release();
       expect((await third).isHeld).toBe(true);
       const wrong = await errorOf(other.lock('s', { places: 3 }));
-      expect(wrong.message).toMatch(/it is used with places: 2, and was asked for with places: 3/);
+      expect(wrong.message).toMatch(/it is used with places: 2, but was requested with places: 3/);
 
       const readers = [await kv.lock('rw', { shared: true }), await kv.lock('rw', { shared: true })];
       expect(await isFree('rw', { shared: true })).toBe(true);

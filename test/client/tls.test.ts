@@ -284,7 +284,7 @@ describe('certificates and keys', () => {
   test.each<[string, RegExp, () => unknown]>([
     [
       'a file that is not there',
-      /^tls.ca: \/none\/ca.crt is no PEM.*ENOENT$/,
+      /^tls.ca: \/none\/ca.crt is not PEM.*ENOENT$/,
       () => ({ ca: '/none/ca.crt' }),
     ],
     ['a folder', /EISDIR$/, () => ({ ca: folder })],
@@ -300,7 +300,7 @@ describe('certificates and keys', () => {
       /^tls.cert cannot be used without its key/,
       () => ({ ca: shop.pem, cert }),
     ],
-    ['one without its authority', /^tls.cert is of no use without the authority/, () => ({ cert, key })],
+    ['one without its authority', /^tls.cert cannot be used without the CA/, () => ({ cert, key })],
     ['one of another authority', /^tls.cert was not issued by/, () => ({ ca: stranger.pem, cert, key })],
     ['a key of another one', /does not belong to tls.cert$/, () => ({ ca: shop.pem, cert, key: local.key })],
     ['a key without its first line', /^tls.key: what was given/, () => ({ ca: shop.pem, cert, key: bare })],

@@ -71,7 +71,7 @@ describe('txn', () => {
 
   test.each<[string, unknown, RegExp]>([
     ['a misspelt field', { compares: [] }, /compares is not a field of the transaction/],
-    ['a compare of nothing', { compare: [{ key: 'a' }] }, /compare\[0\] of the transaction says nothing/],
+    ['a compare of nothing', { compare: [{ key: 'a' }] }, /compare\[0\] of the transaction has no condition/],
     [
       'a compare of a key and a range',
       { compare: [{ key: 'a', prefix: 'b', exists: true }] },

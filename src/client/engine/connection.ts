@@ -351,7 +351,10 @@ export class Connection implements LinkOwner, RequestCarrier {
     switch (frame.kind) {
       case 'hello':
         if (frame.nodeId !== this.nodeId || frame.clusterId !== this.context.clusterId) {
-          throw new KvorumError('PROTOCOL', 'the node greets a second time, as another one');
+          throw new KvorumError(
+            'PROTOCOL',
+            'the node sent a second hello with a different node or cluster id',
+          );
         }
         this.events.onMembers(frame);
         return;

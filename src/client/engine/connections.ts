@@ -191,8 +191,7 @@ export class Connections {
   /** Describes a connected node's view of the leader, and why that leader cannot be used. */
   private standing({ nodeId, leaderId, noLeaderWords }: Connection): string {
     if (leaderId === undefined) {
-      const fact = `connected to ${nodeId}, which knows no leader`;
-      return noLeaderWords === '' ? fact : `${fact}: ${noLeaderWords}`;
+      return `connected to ${nodeId}, which knows no leader${noLeaderWords === '' ? '' : `: ${noLeaderWords}`}`;
     }
     if (leaderId === nodeId) return `connected to ${nodeId}, which leads`;
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;
@@ -247,8 +246,8 @@ export class Connections {
     this.termMax = 0;
     this.members = [];
     this.events.onRestored();
-    const fact = 'the node belongs to the cluster that a backup was made of';
-    for (const connection of this.byAddress.values()) if (connection !== first) connection.leave(fact);
+    const reason = 'the node belongs to the old cluster, which was replaced by a restore from backup';
+    for (const connection of this.byAddress.values()) if (connection !== first) connection.leave(reason);
   }
 
   /** Applies a membership change. A removed member is dropped once its connection ends. */

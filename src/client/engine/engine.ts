@@ -310,13 +310,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (tooLarge !== undefined) return tooLarge;
     const { requestsMax, requestBytesMax } = this.context.limits;
     if (this.deadlines.size >= requestsMax) {
-      const message = `${requestsMax} requests of this client wait already, its limit; wait for some of them`;
+      const message = `this client has reached its limit of ${requestsMax} pending requests; wait for some to complete`;
       return new KvorumError('OVERLOADED', message, { details: { requestsMax } });
     }
     if (this.pendingBytes + request.bytes > requestBytesMax) {
-      const message =
-        `the waiting requests of this client hold ${this.pendingBytes} bytes, its limit is ` +
-        `${requestBytesMax}; wait for some of them`;
+      const message = `the pending requests of this client hold ${this.pendingBytes} bytes and the limit is ${requestBytesMax}; wait for some to complete`;
       return new KvorumError('OVERLOADED', message, { details: { requestBytesMax } });
     }
     const endpoint = request.rule.endpoint(request.request);
@@ -366,7 +364,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onRestored(): void {
     const message =
-      'the cluster was restored from a backup while this waited: what came after that is lost; read again';
+      'the cluster was restored from a backup while this request was pending; writes made after the backup are lost, so read the data again';
     for (const request of [...this.deadlines.items()]) {
       this.giveUp(request, givenUp(request, 'UNAVAILABLE', message, undefined));
     }

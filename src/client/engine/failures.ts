@@ -41,12 +41,13 @@ export function timedOut(
   const tail = last + remark(outcome);
   if (request.state !== 'sent') {
     if (cause?.code === 'OVERLOADED') {
-      const message = `the cluster had more to do than its limits allow for ${timeoutMs} ms${tail}`;
+      const message = `the cluster was overloaded for ${timeoutMs} ms${tail}`;
       return new KvorumError('OVERLOADED', message, { outcome, details });
     }
     if (!leaderKnown || cause?.code === 'UNAVAILABLE' || cause?.code === 'NOT_LEADER') {
-      const fact = leaderKnown ? 'no node could do it' : 'no leader could be reached';
-      const message = `${fact} within ${timeoutMs} ms (${connections.describe()})${tail}`;
+      const message = leaderKnown
+        ? `no node could serve the request within ${timeoutMs} ms (${connections.describe()})${tail}`
+        : `no leader could be reached within ${timeoutMs} ms (${connections.describe()})${tail}`;
       return new KvorumError('UNAVAILABLE', message, { outcome, details });
     }
   }

@@ -134,9 +134,11 @@ export function resolveLimits(overrides: Partial<ClientLimits> = {}): ClientLimi
   const limits: Record<keyof ClientLimits, number> = { ...defaultClientLimits };
   for (const [name, value] of Object.entries(overrides)) {
     if (!isLimit(name)) {
-      const fact = `limits.${name} is not a limit of the client`;
       const names = Object.keys(defaultClientLimits).join(', ');
-      throw new KvorumError('INVALID_ARGUMENT', `${fact}; its limits are ${names}`);
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        `limits.${name} is not a limit of the client; its limits are ${names}`,
+      );
     }
     if (value === undefined) continue;
     if (!Number.isSafeInteger(value) || value < 1 || value > timeoutMsMax) {

@@ -27,7 +27,7 @@ export function transactionTooLarge(operation: TransactionOperation, guard?: Gua
 }
 
 export function depthTooLarge(depth: number): KvorumError | undefined {
-  return overLimit('transactions within each other', depth, kvLimits.transactionDepthMax);
+  return overLimit('levels of nested transactions', depth, kvLimits.transactionDepthMax);
 }
 
 function countsOf(
@@ -50,12 +50,12 @@ function countsOf(
 
 function overLimit(what: string, count: number, max: number): KvorumError | undefined {
   if (count <= max) return undefined;
-  const message = `the transaction has ${count} ${what}, over the limit of ${max}; do it in parts`;
+  const message = `the transaction has ${count} ${what}, over the limit of ${max}; split it into smaller transactions`;
   return new KvorumError('TOO_LARGE', message, { details: { count, max } });
 }
 
 function bytesTooLarge(bytes: number): KvorumError | undefined {
   if (bytes <= commandBytesMax) return undefined;
-  const message = `the transaction has ${bytes} bytes, over the limit of ${commandBytesMax} (2 MiB, and 1 KiB for overhead); do it in parts`;
+  const message = `the transaction has ${bytes} bytes, over the limit of ${commandBytesMax} (2 MiB, and 1 KiB for overhead); split it into smaller transactions`;
   return new KvorumError('TOO_LARGE', message, { details: { bytes, bytesMax: commandBytesMax } });
 }

@@ -99,7 +99,7 @@ export class OpenLease implements Lease, KeptLease {
     if (this.#end !== undefined) return 0;
     const leftMs = this.#lifeMs - msBetween(this.#confirmed, now);
     if (leftMs > 0) return leftMs;
-    this.#lose('could not be kept in time');
+    this.#lose('could not be renewed in time');
     return 0;
   }
 
@@ -160,7 +160,7 @@ export class OpenLease implements Lease, KeptLease {
   }
 
   gone(): void {
-    this.#lose('has ended at the cluster');
+    this.#lose('has expired or was revoked');
   }
 
   /** How long the lease counts as alive after its last confirmation. */
@@ -184,8 +184,8 @@ export class OpenLease implements Lease, KeptLease {
   }
 
   #lose(how: string): void {
-    const fact = `lease ${this.id} of ${this.ttlMs} ms ${how}: what was written under it is gone, or will be`;
-    this.close(new KvorumError('LEASE_NOT_FOUND', fact));
+    const message = `lease ${this.id} of ${this.ttlMs} ms ${how}: its keys have been or will be deleted`;
+    this.close(new KvorumError('LEASE_NOT_FOUND', message));
   }
 
   static {

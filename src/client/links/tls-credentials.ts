@@ -58,10 +58,7 @@ export async function readCredentials(given: GivenTls, earlyMs = 0): Promise<Tls
     const own = certificate ?? key;
     // The CAs that Node trusts by default do not issue client certificates for a cluster.
     if (own !== undefined) {
-      throw new KvorumError(
-        'CONFIG',
-        `${own.source} is of no use without the authority it comes from: give ca`,
-      );
+      throw new KvorumError('CONFIG', `${own.source} cannot be used without the CA that issued it; set ca`);
     }
     return {
       context: createSecureContext({ minVersion }),
@@ -82,7 +79,7 @@ export async function readCredentials(given: GivenTls, earlyMs = 0): Promise<Tls
     return { context, cluster: identity?.cluster, principal, servername };
   } catch (cause) {
     const { source } = certificate ?? ca;
-    throw new KvorumError('CONFIG', `${source} is not taken by OpenSSL: ${(cause as Error).message}`);
+    throw new KvorumError('CONFIG', `${source} was rejected by OpenSSL: ${(cause as Error).message}`);
   }
 }
 
@@ -91,7 +88,7 @@ async function textOf(given: GivenPem | undefined): Promise<NamedText | undefine
   const { option, text, isPath } = given;
   if (!isPath) return { source: option, text };
   const parts: Buffer[] = [];
-  let fault = `has more than ${fileBytesMax} bytes, the limit of such a file`;
+  let fault = `has more than ${fileBytesMax} bytes, the limit for a PEM file`;
   try {
     // A stream, since it may be a pipe; `end` is the last byte that is read.
     for await (const part of createReadStream(text, { end: fileBytesMax })) parts.push(part as Buffer);
@@ -100,9 +97,9 @@ async function textOf(given: GivenPem | undefined): Promise<NamedText | undefine
   } catch (error) {
     // The error's message contains the path, which may actually be a secret.
     const { code } = error as NodeJS.ErrnoException;
-    fault = `is no PEM, which has -----BEGIN, and cannot be read as a file: ${code}`;
+    fault = `is not PEM text (no -----BEGIN line) and cannot be read as a file: ${code}`;
   }
-  const name = mayBeSecret.test(text) ? `what was given, ${text.length} characters,` : text;
+  const name = mayBeSecret.test(text) ? `the given value (${text.length} characters)` : text;
   throw new KvorumError('CONFIG', `${option}: ${name} ${fault}`);
 }
 

@@ -93,7 +93,10 @@ export class TlsDial {
         return settle(null, socket);
       }
       socket.destroy(
-        new KvorumError('IDENTITY', 'the node has taken up an earlier session, and proved nothing'),
+        new KvorumError(
+          'IDENTITY',
+          'the node resumed an earlier TLS session, so its identity was not verified',
+        ),
       );
     });
     socket.on('error', (error) => settle(handshakeError(error, shown, socket)));
@@ -117,14 +120,14 @@ function strangerError(
   cluster: string | undefined,
   host: string,
 ): Error | undefined {
-  if (shown === undefined) return refusalOf(shown, 'a node must show one');
+  if (shown === undefined) return refusalOf(shown, 'a node must present a certificate');
   try {
     const uri = identityUriOf(shown);
     if (uri !== undefined) {
       // A client whose certificate names no cluster accepts a node of any cluster, if the host name matches.
       const wanted = cluster ?? identityOfUri(uri)?.cluster ?? '';
       const { kind } = judge(shown, { cluster: wanted, names: new Map(), denied: new Set() });
-      if (kind !== 'node') return refusalOf(shown, 'it is a user’s, and no node’s');
+      if (kind !== 'node') return refusalOf(shown, 'it is a user certificate, not a node certificate');
     }
     // A node without a URI is named by `tls.names` of the cluster file, which clients do not have.
     const isOfOwnCluster = cluster !== undefined && uri !== undefined;

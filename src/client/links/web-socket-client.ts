@@ -134,7 +134,7 @@ export class WebSocketClient implements ClientNetwork {
         this.handler?.onMessage(link, data as Buffer);
         return;
       }
-      fault = 'not a kvorum node: it sent text, which is not of the protocol';
+      fault = 'not a kvorum node: it sent text, but the protocol is binary';
       socket.terminate();
     });
     socket.on('unexpected-response', (_request, response) => {
@@ -211,5 +211,5 @@ function dialFaultOf(error: NodeJS.ErrnoException, isSecure: boolean): string {
   if (words !== 'socket hang up') return words;
   // A TLS server silently closes a plaintext connection.
   const other = isSecure ? 'one' : 'one that speaks TLS (wss://), or one';
-  return `closed the connection before it greeted: not a kvorum node, or ${other} that is stopping`;
+  return `closed the connection before the handshake: not a kvorum node, or ${other} that is stopping`;
 }

@@ -230,15 +230,18 @@ function warnIfNested(name: string): void {
 }
 
 function unansweredError(name: string, timeoutMs: number): KvorumError {
-  const fact = `the cluster did not tell within ${timeoutMs} ms whether it is free`;
-  return new KvorumError('UNAVAILABLE', `lock ${name}: ${fact}; check that a majority of the nodes runs`, {
-    details: { operation: 'lock', name, timeoutMs },
-  });
+  return new KvorumError(
+    'UNAVAILABLE',
+    `lock ${name}: the cluster did not respond within ${timeoutMs} ms; check that a majority of the nodes is running`,
+    {
+      details: { operation: 'lock', name, timeoutMs },
+    },
+  );
 }
 
 /** The error for a caller that stops waiting while others hold the lock. */
-function heldError(name: string, fact: string, details: { waitMs: number; token?: Revision }): KvorumError {
-  return new KvorumError('TIMEOUT', `lock ${name}: ${fact}`, {
+function heldError(name: string, reason: string, details: { waitMs: number; token?: Revision }): KvorumError {
+  return new KvorumError('TIMEOUT', `lock ${name}: ${reason}`, {
     details: { operation: 'lock', name, ...details },
   });
 }

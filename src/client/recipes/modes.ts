@@ -38,6 +38,6 @@ export function checkMode(name: string, mode: Mode, other: string): void {
   const isSemaphore = mode.startsWith('places') || other.startsWith('places');
   if (!isSemaphore || mode === other || mode === 'candidate') return;
   const words = (one: string): string => (one.startsWith('places') ? one.replace('places', 'places:') : one);
-  const message = `lock ${name}: it is used with ${words(other)}, and was asked for with ${words(mode)}`;
-  throw new KvorumError('INVALID_ARGUMENT', `${message}; all must say the same`);
+  const message = `lock ${name}: it is used with ${words(other)}, but was requested with ${words(mode)}; all callers must use the same number of places`;
+  throw new KvorumError('INVALID_ARGUMENT', message);
 }

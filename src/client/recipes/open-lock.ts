@@ -151,5 +151,8 @@ export class OpenLock implements Lock {
 }
 
 function unknownYet(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
-  return new KvorumError(code, `${message}; it is tried on`, { outcome: 'unknown', cause });
+  return new KvorumError(code, `${message}; the release continues in the background`, {
+    outcome: 'unknown',
+    cause,
+  });
 }

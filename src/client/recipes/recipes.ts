@@ -136,7 +136,7 @@ export class Recipes {
     const wish = lockWishOf(name, options);
     // Tasks that share a lease share one key, and can be serialized only within one client.
     if (wish.lease === undefined || this.#leases.owns(wish.lease)) return wish;
-    throw check.invalid('lease must be what kv.lease of this client gives, not that of another client');
+    throw check.invalid('lease must come from kv.lease of this client, not from another client');
   }
 
   #patienceOf(what: string, { waitMs, signal }: TakeOptions): Patience {

@@ -141,8 +141,8 @@ export class Waiter {
       seenThrough,
     );
     if (!succeeded) {
-      const fact = `the key ${JSON.stringify(key)}, by which this client stood in line, was deleted`;
-      throw new KvorumError('GUARD_FAILED', fact);
+      const message = `the key ${JSON.stringify(key)} was deleted while this client waited for the lock`;
+      throw new KvorumError('GUARD_FAILED', message);
     }
     this.#blockers = this.#blockers.filter(({ token }, at) => results[at]?.entry?.createRevision === token);
     this.#confirmedAt = revision;

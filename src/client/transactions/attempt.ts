@@ -242,8 +242,7 @@ export class Attempt implements TransactionScope {
       const last = records.at(-1)?.key;
       const isWhole = page?.more !== true || last === undefined;
       if (records.length > storeLimits.transactionSinceMax) {
-        const fact = `a transaction can read ${storeLimits.transactionSinceMax} keys of a range`;
-        const message = `${fact}; give a limit`;
+        const message = `a transaction can read at most ${storeLimits.transactionSinceMax} keys of a range; give a limit`;
         throw new KvorumError('TOO_LARGE', message);
       }
       if (isWhole || records.length >= query.limit) {
@@ -322,7 +321,7 @@ function unawaitedError(): KvorumError {
 }
 
 function scopeClosedError(): KvorumError {
-  return check.invalid('the function of this transaction has returned: await all that it does');
+  return check.invalid('the function of this transaction has returned; await every call that uses its scope');
 }
 
 /** An entry that the transaction will write: it has no revision yet. */

@@ -134,7 +134,8 @@ export function batchOf(given: unknown): TransactionOperation {
   if (success.length === 0) throw check.invalid('the batch must have a step');
   for (const step of success) {
     const isWrite = step.kind !== 'get' && step.kind !== 'range' && step.kind !== 'transaction';
-    if (!isWrite) throw check.invalid('the steps of a batch write and ask for nothing; txn takes others');
+    if (!isWrite)
+      throw check.invalid('a batch accepts only write steps; use txn for reads and nested transactions');
   }
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
@@ -199,11 +200,11 @@ export function outcomeOf(operation: TransactionOperation, answer: TransactionAn
 
 /** Throws for a transaction that took effect but whose response lacks step results. */
 function missing({ results, revision, path }: TransactionAnswer): never {
-  if (results.length > 0) throw new KvorumError('PROTOCOL', 'the answer tells of fewer steps than were done');
+  if (results.length > 0)
+    throw new KvorumError('PROTOCOL', 'the response has fewer results than executed steps');
   const succeeded = path.charCodeAt(0) === 1;
-  const words = succeeded ? 'held' : 'did not hold';
-  const fact = `the transaction was done by revision ${revision}, what it compared ${words}`;
-  throw new KvorumError('RESULT_GONE', `${fact}; what its steps gave is gone: history was compacted since`, {
+  const message = `the transaction was applied by revision ${revision} and its compares ${succeeded ? 'held' : 'did not hold'}, but its step results are gone because history was compacted`;
+  throw new KvorumError('RESULT_GONE', message, {
     outcome: 'applied',
     details: { operation: 'txn', revision, succeeded },
   });
@@ -237,7 +238,7 @@ function stepOf(given: unknown, name: string, depth: number): Operation[] {
   for (const field of ['value', 'previous', 'by', 'lease', 'ttlMs'] as const) {
     const mayHave = (stepKinds[kind] as readonly string[]).includes(field);
     if (step[field] !== undefined && !mayHave)
-      throw check.invalid(`${name} has a ${field}, which no ${kind} has`);
+      throw check.invalid(`${name} has a ${field}, which a ${kind} step does not accept`);
   }
   const operation = operationOf(step, kind, name, depth);
   if (!check.flagOf(step.previous, `previous in ${name}`)) return [operation];
@@ -345,7 +346,7 @@ function comparesOf(given: CompareOptions, name: string): Compare[] {
     } satisfies CompareNumber);
   }
   if (compares.length > 0) return compares;
-  throw check.invalid(`${name} says nothing: give exists, value, ${numberFields.join(', ')}`);
+  throw check.invalid(`${name} has no condition: give exists, value, ${numberFields.join(', ')}`);
 }
 
 function comparedOf({ key, prefix, start, end }: CompareOptions, name: string): ByteString | KeySpan {
@@ -364,8 +365,9 @@ function relationOf<T>(given: unknown, isValue: (one: unknown) => one is T, name
     return [relation, entry[1]];
   }
   if (relation !== undefined && entries.length === 1) {
-    const fact = `${name} is compared with ${check.shown(entry?.[1])}`;
-    throw check.invalid(`${fact}: it must be text or bytes for a value, and a number for the other fields`);
+    throw check.invalid(
+      `${name} is compared with ${check.shown(entry?.[1])}: it must be text or bytes for a value, and a number for the other fields`,
+    );
   }
   throw check.invalid(
     `${name} must be a value, or one such as { '!=': value }; relations are ${relations.join(' ')}`,

@@ -69,7 +69,6 @@ function conflict(attempts: number, changed: readonly Changed[]): KvorumError {
     ({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`,
   );
   const what = names.length === 0 ? 'a range that it read' : names.join(', ');
-  const fact = `transact: others were faster ${attempts} times; the last time with ${what}`;
-  const message = `${fact}; nothing was changed`;
+  const message = `transact: conflicted with other writes ${attempts} times, most recently on ${what}; nothing was changed`;
   return new KvorumError('CONFLICT', message, { details: { operation: 'transact', attempts, changed } });
 }

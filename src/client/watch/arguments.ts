@@ -66,12 +66,14 @@ export function positionOf(given: unknown, name: string): WatchPosition {
     throw check.invalid(`${name} must be the position of a batch, or a revision, not ${check.shown(given)}`);
   }
   const { revision, sub } = check.fieldsOf<Partial<WatchPosition>>(given, positionNames, name, (field) =>
-    check.invalid(`${field} is no field of a position; they are revision and sub`),
+    check.invalid(`${field} is not a field of a position; its fields are revision and sub`),
   );
   const known = { revision: check.revisionOf(revision, `${name}.revision`, 0) };
   if (sub === undefined) return known;
   if (check.revisionOf(sub, `${name}.sub`, 0) <= subMax) return { ...known, sub };
-  throw check.invalid(`${name}.sub must be at most ${subMax}, not ${sub}; give a position as it was given`);
+  throw check.invalid(
+    `${name}.sub must be at most ${subMax}, not ${sub}; pass the position of a batch unchanged`,
+  );
 }
 
 export function rangesOf({ key, ranges, prefix, start, end }: WatchSelection): KeySpan[] {
@@ -94,7 +96,7 @@ export function rangesOf({ key, ranges, prefix, start, end }: WatchSelection): K
       throw check.invalid(`ranges[${at}] must be an object with a prefix, or start and end`);
     }
     const fields = check.fieldsOf(range, selectionNames, `ranges[${at}]`, (name) =>
-      check.invalid(`${name} is no field of a range; they are ${selectionNames.join(', ')}`),
+      check.invalid(`${name} is not a field of a range; its fields are ${selectionNames.join(', ')}`),
     );
     return check.rangeOf(fields);
   });

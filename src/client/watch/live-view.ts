@@ -83,8 +83,8 @@ export class OpenLiveView implements LiveView {
     const timeoutMs = timeoutOf(given.timeoutMs, this.#timeoutMs);
     const signal = signalOf(given.signal);
     await this.#until(revisionOf(revision, 'revision', 0), timeoutMs, signal, () => {
-      const fact = `the view is at revision ${this.#revision}, not at ${revision} within ${timeoutMs} ms`;
-      return new KvorumError('TIMEOUT', fact);
+      const message = `the view is at revision ${this.#revision} and did not reach ${revision} within ${timeoutMs} ms`;
+      return new KvorumError('TIMEOUT', message);
     });
   }
 
@@ -97,8 +97,8 @@ export class OpenLiveView implements LiveView {
   /** Resolves when the initial snapshot has arrived. */
   filled(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return this.#until(0, timeoutMs, signal, () => {
-      const fact = `live: no node gave the entries within ${timeoutMs} ms (${this.#engine.describe()})`;
-      return new KvorumError('UNAVAILABLE', fact, { details: { endpoints: this.#engine.reasons() } });
+      const message = `live: no node returned the entries within ${timeoutMs} ms (${this.#engine.describe()})`;
+      return new KvorumError('UNAVAILABLE', message, { details: { endpoints: this.#engine.reasons() } });
     });
   }
 

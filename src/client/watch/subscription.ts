@@ -269,7 +269,7 @@ export class Subscription {
     const first = changes[0];
     const follows = isFirst || (revision === told && toldSub !== undefined && (first?.sub ?? 0) > toldSub);
     if (!follows || first === undefined || this.set !== undefined) {
-      throw new KvorumError('PROTOCOL', `the node told of revision ${revision} after ${told}`);
+      throw new KvorumError('PROTOCOL', `the node sent revision ${revision} after ${told}`);
     }
     const position = more ? { revision, sub: changes.at(-1)?.sub } : { revision };
     this.place = position;
@@ -279,7 +279,7 @@ export class Subscription {
 
   private takeEntries({ records, more }: Entries): WatchBatch {
     const { set, setReason: reason } = this;
-    if (set === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries that belong to no set');
+    if (set === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries outside a resync');
     const { revision, isFirst } = set;
     if (more) {
       set.isFirst = false;
