@@ -249,7 +249,7 @@ describe('a session', () => {
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
     closing.push(() => reused.mockRestore());
     const { endpoint, heard } = await startListener(issued(shop, 'node/n1', { cluster: 'wares' }));
-    expect(await reasonOf(endpoint, { tls: user })).toMatch(/an earlier session/);
+    expect(await reasonOf(endpoint, { tls: user })).toMatch(/an earlier TLS session/);
     expect(heard).toEqual([]);
   });
 });
@@ -303,7 +303,7 @@ describe('certificates and keys', () => {
     ['one without its authority', /^tls.cert cannot be used without the CA/, () => ({ cert, key })],
     ['one of another authority', /^tls.cert was not issued by/, () => ({ ca: stranger.pem, cert, key })],
     ['a key of another one', /does not belong to tls.cert$/, () => ({ ca: shop.pem, cert, key: local.key })],
-    ['a key without its first line', /^tls.key: what was given/, () => ({ ca: shop.pem, cert, key: bare })],
+    ['a key without its first line', /^tls.key: the given value/, () => ({ ca: shop.pem, cert, key: bare })],
     [
       'one on a single line',
       /^tls.key: what/,
