@@ -82,7 +82,9 @@ describe('a value', () => {
       const dates = z.object({ at: z.date() });
       const error = await errorOf(() => kv.collection('dates/', dates).put('1', { at: new Date(5) }));
       expect(error.code).toBe('INVALID_ARGUMENT');
-      expect(error.message).toMatch(/^put dates\/1: the value would not read back as written: at: .*date/);
+      expect(error.message).toMatch(
+        /^put dates\/1: the value would not read back as written, after decoding and validating it again: at: .*date/,
+      );
       const lengths = kv.collection(
         'lengths/',
         z.string().transform((text) => text.length),

@@ -43,7 +43,9 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
   }
   await tell(whole, json);
   if (json || whole.length === 0) return;
-  const words = whole.length === 1 ? 'the backup is intact' : 'these backups are intact';
+  const all = whole.length === 1 ? 'the backup is intact' : 'these backups are intact';
+  const some = `only ${whole.length} of ${files.length} backups ${whole.length === 1 ? 'is' : 'are'} intact`;
+  const words = whole.length === files.length ? all : some;
   await writeLine(`${words}${rehearse === undefined ? '' : ' and can be restored'}`);
 }
 

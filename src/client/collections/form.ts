@@ -61,7 +61,7 @@ export class Form<Value, Input> {
       const difference = findDifference(written, this.#validated(this.#codec.decode(body)));
       if (difference !== undefined) throw new Misfit([{ message: describe(difference) }]);
     } catch (error) {
-      const fact = 'the value would not read back as written: ';
+      const fact = 'the value would not read back as written, after decoding and validating it again: ';
       throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), fact, error);
     }
   }
