@@ -1,6 +1,9 @@
-// The two ways to order a book that `orders.js` compares. `kvorum chaos` orders in the second way too.
+// The two ways to order a book that `orders.js` compares. `kvorum chaos` also uses the second.
 
-/** Looks, takes one, writes it down. Between two of these lines anything may happen. */
+/**
+ * Reads the stock, decrements it and records the order. A crash or another write can occur between any two
+ * steps.
+ */
 export async function orderInSteps(kv, customer, mayEnd) {
   const left = Number((await kv.get('stock/book')).text());
   if (left === 0) return;
@@ -9,7 +12,7 @@ export async function orderInSteps(kv, customer, mayEnd) {
   await kv.put(`orders/${customer}`, 'book');
 }
 
-/** The same lines. What it read has not changed when it writes, and all of it is written, or nothing. */
+/** The same steps in a transaction. It commits only if its reads are unchanged, and its writes are atomic. */
 export async function orderAtOnce(kv, customer, mayEnd) {
   await kv.transact(async (shop) => {
     const left = Number((await shop.get('stock/book')).text());

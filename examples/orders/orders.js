@@ -1,6 +1,6 @@
-// A shop with 100 books and 150 customers, twice: an order in steps, as most articles write it, and an order as one
-// transaction. Meanwhile one instance of the service in twenty ends in the middle of its work, and so does the leader of
-// the cluster, now and then. Runs without a server, in virtual time; the orders are in `ordering.js`:
+// Simulates a shop with 100 books and 150 customers twice: once with each order as separate steps, and once
+// as a transaction. One service instance in twenty crashes mid-order, and the cluster leader crashes
+// occasionally. Runs in virtual time without a server. The ordering code is in `ordering.js`.
 //
 //   node examples/orders/orders.js
 
@@ -16,7 +16,7 @@ async function sell(name, order) {
   await kv.put('stock/book', String(books));
   let attempts = 0;
 
-  /** Customers come back until there is an answer. */
+  /** Customers retry until they get a response. */
   async function serve(customer) {
     const endsHere = ++attempts % 20 === 0;
     try {

@@ -1,8 +1,7 @@
-// The users service keeps users, the mail service needs their addresses. The same day four times: first the
-// users service tells the mail service what it has changed, as most articles write it; then the mail service
-// learns it from the store, by push, by pull and by observing. Meanwhile one instance of the users service in
-// twenty ends in the middle of its work, and the mail service and the leader of the cluster are started again,
-// now and then. Runs without a server, in virtual time:
+// A users service stores users, and a mail service needs their addresses. The same workload runs four times.
+// First the users service notifies the mail service directly. Then the mail service gets the changes from the
+// store: by push, by pull and by observing. One users service instance in twenty crashes mid-request, and the
+// mail service and the cluster leader restart occasionally. Runs in virtual time without a server.
 //
 //   node examples/users/users.js
 
@@ -11,7 +10,7 @@ import { testCluster } from 'kvorum/testing';
 const users = 50;
 const changes = 200;
 
-/** Changes a user, then tells the mail service. Between these lines anything may happen. */
+/** Updates a user, then notifies the mail service. A crash can occur between the two steps. */
 async function changeAndTell(kv, user, address, mayEnd, mail) {
   await write(kv, user, address);
   mayEnd();
@@ -19,7 +18,7 @@ async function changeAndTell(kv, user, address, mayEnd, mail) {
   take(mail, user, address);
 }
 
-/** Changes a user. Who wants to know finds out. */
+/** Updates a user. Other services get the change from the store. */
 async function change(kv, user, address, mayEnd) {
   await write(kv, user, address);
   mayEnd();
@@ -36,10 +35,10 @@ function take(mail, user, address) {
   else mail.addresses.set(user, address);
 }
 
-/** The mail service is told what changes. */
+/** Direct notification: the mail service does not read from the store. */
 async function listen() {}
 
-/** Push. The mail service keeps its place together with the addresses: it misses nothing while it is away. */
+/** Push. The mail service saves its position with the addresses, so it misses nothing while it is down. */
 async function watch(kv, mail) {
   const from = mail.position === undefined ? { current: true } : { startAfter: mail.position };
   for await (const { kind, isFirst, events, position } of kv.watch({ prefix: 'users/', ...from })) {
@@ -49,7 +48,7 @@ async function watch(kv, mail) {
   }
 }
 
-/** Pull: the same changes, for those who look now and then. */
+/** Pull: polls for the same changes. */
 async function ask(kv, mail, sleep) {
   for (;;) {
     const { events, position, more } = await kv.changesSince(mail.position ?? 0, { prefix: 'users/' });
@@ -59,7 +58,7 @@ async function ask(kv, mail, sleep) {
   }
 }
 
-/** Observer. There is nothing to keep: the view is filled anew at each start. */
+/** Observer. Nothing needs saving, because the view is rebuilt at each start. */
 async function observe(kv, mail) {
   const view = await kv.live({ prefix: 'users/' });
   mail.addresses = { get: (user) => view.get(user)?.text() };
@@ -68,13 +67,13 @@ async function observe(kv, mail) {
 async function day(name, changeUser, mailService) {
   const cluster = await testCluster({ seed: 1 });
   const kv = cluster.client();
-  /** What the mail service keeps on its disk, and whether it runs. */
+  /** The mail service's persistent state, and whether it is running. */
   const mail = { addresses: new Map(), position: undefined, isRunning: false };
 
   function startMailService() {
     const connection = cluster.client();
     mail.isRunning = true;
-    // Ends with its connection.
+    // Stops when its connection closes.
     mailService(connection, mail, (ms) => cluster.advance(ms)).catch(() => undefined);
     return connection;
   }
@@ -93,7 +92,7 @@ async function day(name, changeUser, mailService) {
     const mayEnd = () => {
       if (i % 20 === 0) throw new Error('the process ended');
     };
-    // Whoever looks at the page again finds the change, and is content.
+    // The user reloads the page, sees the change, and does not retry.
     await changeUser(kv, `users/${(i * 7) % users}`, address, mayEnd, mail).catch(() => undefined);
   }
   await cluster.advance(2_000);

@@ -1,5 +1,5 @@
-// Where nodes are: a node that binds elsewhere than where the others find it, members that move one after
-// the other while the cluster serves, and files that cannot be taken.
+// Node addresses: a listen address that differs from the advertised one, members that move one at a time
+// while the cluster serves, and invalid cluster files.
 
 import { writeFileSync } from 'node:fs';
 import { createServer, connect as connectSocket, type AddressInfo } from 'node:net';
@@ -55,7 +55,7 @@ class Cluster {
     for (const seat of this.seats) await this.start(seat);
   }
 
-  /** A node is told to read its files again, and has done so. */
+  /** Signals a node to reload its files, and waits until it has. */
   async reload({ command }: Seat, event = 'clusterFileRead'): Promise<void> {
     if (command === undefined) throw new Error('the node does not run');
     const count = (): number => command.stderr().split(`"event":"${event}"`).length;
@@ -69,7 +69,7 @@ class Cluster {
   }
 }
 
-/** As a published port of a container does: what arrives at one port goes on to another. */
+/** Forwards one port to another, like a container's published port. */
 async function forward(to: number): Promise<number> {
   const server = createServer((near) => {
     const far = connectSocket(to, '127.0.0.1');
@@ -83,7 +83,7 @@ async function forward(to: number): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-test('nodes bind where they are told, and are found where the others look', async () => {
+test('nodes bind to the listen address and are reached at the advertised address', async () => {
   const ports = await freePorts(3);
   const published = await Promise.all(ports.map(forward));
   const cluster = new Cluster(
@@ -112,8 +112,8 @@ test('members move one after the other while the cluster serves', async () => {
     for (const other of cluster.seats) if (other !== seat) await cluster.reload(other);
     await cluster.start(seat);
     await client.put('after', seat.id);
-    // The next one goes only when all three are heard again, at the addresses of now. Nothing is written
-    // meanwhile: followers hear of a commit a little later.
+    // Move the next node only when all three are reachable at their current addresses. Nothing is written
+    // meanwhile, because followers learn of a commit slightly later.
     const look = async (): Promise<boolean> => {
       const { nodes } = await client.status();
       const applied = nodes.map((node) => (node.reachable ? (node.appliedIndex ?? -1) : -1));
@@ -127,14 +127,14 @@ test('members move one after the other while the cluster serves', async () => {
   expect((await client.get('after'))?.text()).toBe('n3');
 });
 
-test('a node that was not told names the member that has moved, with both addresses', async () => {
+test('a node with an outdated cluster file reports the moved member and both addresses', async () => {
   const ports = await freePorts(4);
   const cluster = new Cluster([1, 2, 3].map((n) => ({ id: `n${n}`, address: local(ports[n - 1] ?? 0) })));
   await cluster.startAll();
   const [first, , third] = cluster.seats as [Seat, Seat, Seat];
   const client = await connectTo([first.address]);
   const { revision } = await client.put('a', '1');
-  // Two nodes are enough for a put: the third may not have been told yet that there is a cluster.
+  // Two nodes suffice for a put, so the third may not have finished bootstrap yet.
   await until(
     async () => (await client.status()).nodes.find(({ id }) => id === 'n3')?.revision === revision,
     'n3 to have the put',
@@ -154,7 +154,7 @@ test('a node that was not told names the member that has moved, with both addres
   await until(async () => !(await troubleOf()).includes('n3'), 'n3 is reached', troubleOf);
 });
 
-test('a file that cannot be taken changes nothing, and says why', async () => {
+test('reloading an invalid cluster file changes nothing and logs the reason', async () => {
   const ports = await freePorts(1);
   const cluster = new Cluster([{ id: 'n1', address: local(ports[0] ?? 0) }]);
   await cluster.startAll();
@@ -176,7 +176,7 @@ test('a file that cannot be taken changes nothing, and says why', async () => {
   await client.put('a', '1');
 });
 
-test('a listen address that is none is refused with words', async () => {
+test('an invalid listen address is rejected with a clear error', async () => {
   const cluster = new Cluster([{ id: 'n1', address: 'localhost:7' }]);
   const places = ['--cluster', cluster.file, '--node', 'n1', '--data-dir', temporaryFolder()];
   const { code, stderr } = await runCommand(['start', ...places, '--listen', '7401']);

@@ -1,4 +1,4 @@
-// Backups as an operator takes them: from a cluster that serves, whole or not there at all.
+// Online backups from the command line. A backup file is either complete or absent.
 
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ import {
 } from './processes.js';
 
 let shared: TestCluster;
-/** Of the last write before the tests. */
+/** The revision of the last write before the tests. */
 let revision: number;
 const keys = 6_000;
 
@@ -44,7 +44,7 @@ function kvorum(parts: readonly string[], options: CommandOptions = {}): Promise
 const headerOf = (parts: readonly BackupPart[]): unknown => parts[0]?.kind === 'header' && parts[0].header;
 
 describe('kvorum backup save', () => {
-  test('writes a whole file that only its owner reads, and says what is in it', async () => {
+  test('writes a complete file that only its owner can read, and prints a summary', async () => {
     const cwd = temporaryFolder();
     const { code, stdout, stderr } = await kvorum(['backup', 'save', 'all.backup'], { cwd });
     expect([code, stderr]).toEqual([0, expect.stringContaining('of node') as string]);
@@ -56,7 +56,7 @@ describe('kvorum backup save', () => {
     expect(versionsIn(parts)).toHaveLength(keys);
   });
 
-  test('has a name by cluster and date where it is given none, and takes its options', async () => {
+  test('names the file after the cluster and date by default, and honours its options', async () => {
     const cwd = temporaryFolder();
     const flags = ['--from', 'n2', '--current-only', '--json'];
     const { code, stdout } = await kvorum(['backup', 'save', ...flags], { cwd });
@@ -69,30 +69,30 @@ describe('kvorum backup save', () => {
     expect(said).toMatchObject({ nodeId: 'n2', currentOnly: true, holds: { versions: keys } });
   });
 
-  test('goes to a pipe byte by byte, with its words beside it', async () => {
+  test('writes the backup to a pipe and keeps messages out of it', async () => {
     const result = await kvorum(['backup', 'save', '-']);
     expect(result.stderr).toContain(`stdout: revision ${revision}`);
     expect(versionsIn(partsOf(Buffer.from(result.stdout, 'latin1')))).toHaveLength(keys);
   });
 
-  test.each([['backup save -'], ['export']])('fails when its reader is gone: %s', async (command) => {
+  test.each([['backup save -'], ['export']])('fails when the reader closes the pipe: %s', async (command) => {
     const saving = startCommand(command.split(' '), { environment: shared.environment });
     saving.child.stdout?.destroy();
     const { code, stderr } = await saving.result;
     expect([code, stderr]).toEqual([1, expect.stringContaining('cannot write to stdout') as string]);
   });
 
-  test.each(['stderr', 'stdout'] as const)('goes on when nobody reads its words on %s', async (stream) => {
+  test.each(['stderr', 'stdout'] as const)('continues when its messages on %s are not read', async (stream) => {
     const cwd = temporaryFolder();
     const saving = startCommand(['backup', 'save', 'all.backup'], { cwd, environment: shared.environment });
     saving.child[stream]?.destroy();
     expect([(await saving.result).code, readdirSync(cwd)]).toEqual([0, ['all.backup']]);
   });
 
-  test('leaves nothing behind at Ctrl-C, and what was there before', async () => {
+  test('removes the partial file on Ctrl-C and keeps an existing backup', async () => {
     const cwd = temporaryFolder();
     writeFileSync(join(cwd, 'all.backup'), 'the one of yesterday');
-    // What a run that was killed has left is of no use, and in nobody's way.
+    // A partial file left by a killed run must not block the next run.
     writeFileSync(join(cwd, 'all.backup.partial'), 'half');
     const saving = startCommand(['backup', 'save', 'all.backup', '--rate-limit', '50kB'], {
       cwd,
@@ -106,7 +106,7 @@ describe('kvorum backup save', () => {
     expect(readFileSync(join(cwd, 'all.backup'), 'utf8')).toBe('the one of yesterday');
   });
 
-  test('is verified, and refused when a byte of it is missing or another', async () => {
+  test('verification rejects a truncated or corrupt backup', async () => {
     const cwd = temporaryFolder();
     await kvorum(['backup', 'save', 'all.backup'], { cwd });
     const verified = await kvorum(['backup', 'verify', 'all.backup'], { cwd });
@@ -131,7 +131,8 @@ describe('kvorum backup save', () => {
         expect.stringContaining(`${name}: the backup is corrupt`) as string,
       ]);
     }
-    // Of several the whole ones are told all the same; at a glance the others look whole.
+    // With several files, the valid ones are still reported. The invalid ones look valid without a full
+    // check.
     const names = ['cut.backup', 'all.backup', 'rotten.backup'];
     const several = await kvorum(['backup', 'verify', '--json', ...names], { cwd });
     expect([several.code, several.stdout.trim().split('\n').length]).toEqual([1, 1]);
@@ -139,12 +140,12 @@ describe('kvorum backup save', () => {
     expect(stdout).toContain(`are equally up to date: up to entry`);
   });
 
-  test('says what is in its way', async () => {
+  test('explains why it cannot save', async () => {
     const cwd = temporaryFolder();
     const missing = await kvorum(['backup', 'save', 'none/all.backup'], { cwd });
     expect([missing.code, missing.stderr]).toEqual([2, expect.stringContaining('none/all.backup') as string]);
     const fromNobody = ['backup', 'save', '--from', 'n9', '--timeout', '500ms'];
-    // Its time may be over between the greetings and the next try to ask.
+    // The timeout may expire between the handshake and the next attempt.
     const stranger = await until(async () => {
       const result = await runUntilHeard(fromNobody, { cwd, environment: shared.environment });
       return !result.stderr.includes(': connected to ') && result;

@@ -1,4 +1,4 @@
-// Wrong files, wrong folders, wrong bytes: a clear error that names what is wrong, and nothing is lost.
+// Invalid files, directories and bytes produce a clear error that names the problem, and lose no data.
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -20,7 +20,7 @@ import {
 
 afterAll(endAll);
 
-/** One cluster that the tests of this file leave as it is. */
+/** A shared cluster, which the tests in this file must not modify. */
 let shared: Promise<TestCluster> | undefined;
 function sharedCluster(): Promise<TestCluster> {
   shared ??= startCluster();
@@ -43,7 +43,7 @@ async function freeMembers(): Promise<{ id: string; address: string }[]> {
   return ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));
 }
 
-describe('start refuses', () => {
+describe('start rejects', () => {
   test.each([
     ['no file', undefined, ['cannot read', 'cluster.json']],
     ['no JSON', '{ "members": [', ['not JSON', 'cluster.json']],
@@ -95,7 +95,7 @@ describe('start refuses', () => {
     expect(stderr).toMatch(/in use/);
   });
 
-  test('a data folder that another process has open', async () => {
+  test('a data directory that another process has open', async () => {
     const { cluster } = await sharedCluster();
     const folder = temporaryFolder();
     const members = await freeMembers();
@@ -106,7 +106,7 @@ describe('start refuses', () => {
     expect(stderr).toMatch(/another process|in use|locked/);
   });
 
-  test('the data folder of another node', async () => {
+  test('the data directory of another node', async () => {
     const { cluster, client } = await startCluster();
     await client.put('a', '1');
     await cluster.stop('n1');
@@ -126,8 +126,8 @@ describe('start refuses', () => {
   });
 });
 
-describe('a member that is started with an empty data folder', () => {
-  test('stops and says what to do; the others go on', async () => {
+describe('a member started with an empty data directory', () => {
+  test('stops with advice while the other members keep serving', async () => {
     const { cluster, client } = await startCluster();
     await client.put('a', '1');
     await cluster.stop('n3');
@@ -138,7 +138,7 @@ describe('a member that is started with an empty data folder', () => {
   });
 });
 
-describe('bytes that are not of the protocol', () => {
+describe('bytes that violate the protocol', () => {
   const rubbish: [string, string | Buffer][] = [
     ['text', 'hello'],
     ['random bytes', Buffer.from('c1ff00deadbeef', 'hex')],
@@ -169,7 +169,7 @@ describe('bytes that are not of the protocol', () => {
     expect(cluster.nodes.every((node) => cluster.isRunning(node.id))).toBe(true);
   });
 
-  test('on other paths: an HTTP answer, no upgrade', async () => {
+  test('on other paths: an HTTP response and no upgrade', async () => {
     const { cluster } = await sharedCluster();
     const socket = new WebSocket(`ws://${cluster.endpoints[0]}/elsewhere`);
     const error = await new Promise<Error>((resolve) => socket.once('error', resolve));
@@ -178,7 +178,7 @@ describe('bytes that are not of the protocol', () => {
 });
 
 describe('start', () => {
-  test('prints one line when it listens and ends with code 0 on Ctrl-C, formed or not', async () => {
+  test('prints one line when it listens and exits with 0 on Ctrl-C, before or after bootstrap', async () => {
     const folder = temporaryFolder();
     const file = clusterFile(folder, { members: await freeMembers() });
     const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(folder, 'n1')]);
@@ -189,7 +189,7 @@ describe('start', () => {
     expect(stdout).toMatch(/^[^\n]*listens on[^\n]*\n$/);
   });
 
-  test('says which members it waits for', async () => {
+  test('logs which members it is waiting for', async () => {
     const folder = temporaryFolder();
     const file = clusterFile(folder, { members: await freeMembers() });
     const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(folder, 'n1')]);

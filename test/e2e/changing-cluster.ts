@@ -1,5 +1,5 @@
-// A cluster whose members come and go, for the end-to-end tests: every node is started by the command that a
-// user types, on a folder of its own, and every change is made by one.
+// A cluster with changing membership for end-to-end tests. Each node has its own directory, and every start
+// and membership change goes through the command line.
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,9 +25,9 @@ export interface Seat {
 }
 
 export class ChangingCluster {
-  /** Those that run, by name. */
+  /** The running nodes, by name. */
   readonly seats = new Map<string, Seat>();
-  /** Of every process that was ever a node. */
+  /** The pid of every node process ever started. */
   readonly pids: number[] = [];
   private readonly folder = temporaryFolder();
   private readonly ports: number[];
@@ -36,7 +36,7 @@ export class ChangingCluster {
     this.ports = ports;
   }
 
-  /** Nodes that form a cluster, by its file. `nodesMax`: how many addresses there will be. */
+  /** Bootstraps a cluster from a cluster file. `nodesMax` is the number of addresses to reserve. */
   static async begin(nodesMax: number, names: readonly string[] = ['n1']): Promise<ChangingCluster> {
     const cluster = new ChangingCluster(await freePorts(nodesMax));
     const members = names.map((id) => ({ id, address: cluster.newAddress() }));
@@ -45,7 +45,7 @@ export class ChangingCluster {
     await Promise.all(
       members.map(({ id, address }) => cluster.start(id, address, ['--cluster', file, '--node', id])),
     );
-    // They listen before they have formed the cluster, and only a member lets others in.
+    // Nodes listen before bootstrap completes, but only a member can admit new nodes.
     await until(() => cluster.token(), 'the cluster to be formed');
     return cluster;
   }
@@ -64,7 +64,7 @@ export class ChangingCluster {
     return join(this.folder, name);
   }
 
-  /** Starts a node on the folder of that name, and waits until it listens. */
+  /** Starts a node in the directory `name`, and waits until it listens. */
   async start(name: string, address: string, flags: readonly string[]): Promise<Seat> {
     const dataDirectory = this.folderOf(name);
     const command = startCommand(['start', '--data-dir', dataDirectory, ...flags]);
@@ -75,7 +75,7 @@ export class ChangingCluster {
     return seat;
   }
 
-  /** Lets a new node join: a token made beside a member, one command for the new node. */
+  /** Joins a new node: creates a token from a member's directory, then starts the node with it. */
   async join(name: string, flags: readonly string[] = [], address = this.newAddress()): Promise<Seat> {
     return this.start(name, address, this.joinFlags(name, address, flags));
   }
@@ -88,24 +88,24 @@ export class ChangingCluster {
     ];
   }
 
-  /** As `kvorum member token`. */
+  /** Creates a join token, as `kvorum member token` does. */
   token(lifeMs?: number): string {
     const [member] = this.seats.values();
     return makeJoinToken(member?.dataDirectory ?? '', lifeMs);
   }
 
-  /** `kvorum member …`, whatever comes of it. */
+  /** Runs `kvorum member …` and returns the result, even on failure. */
   change(...parts: readonly string[]): Promise<CommandResult> {
     return runCommand(['member', ...parts], { environment: { KVORUM_ENDPOINTS: this.endpoints.join() } });
   }
 
-  /** As `change`; throws what it is refused with. */
+  /** Like `change`, but throws if the command fails. */
   async mustChange(...parts: readonly string[]): Promise<void> {
     const { code, stderr } = await this.change(...parts);
     if (code !== 0) throw new Error(`kvorum member ${parts.join(' ')}: ${stderr}`);
   }
 
-  /** SIGTERM or SIGKILL, to its end. */
+  /** Sends the signal and waits for the process to exit. */
   async end(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<CommandResult | undefined> {
     const seat = this.seats.get(name);
     this.seats.delete(name);
@@ -113,14 +113,14 @@ export class ChangingCluster {
     return seat?.command.result;
   }
 
-  /** How the process of a node ends that nobody ends. */
+  /** Waits for a node to exit without being signalled. */
   async endsByItself(name: string): Promise<CommandResult | undefined> {
     const seat = this.seats.get(name);
     this.seats.delete(name);
     return seat?.command.result;
   }
 
-  /** The machine is gone, with all that it had. */
+  /** Simulates the loss of a machine and its data. */
   async lose(name: string): Promise<void> {
     await this.end(name, 'SIGKILL');
     rmSync(this.folderOf(name), { recursive: true, force: true });
@@ -128,8 +128,8 @@ export class ChangingCluster {
 }
 
 /**
- * Until exactly these vote, run, and have applied what was committed. Digits behind a name that was taken
- * before do not count.
+ * Waits until exactly these members are voters, are running and have applied the commit index. Ignores the
+ * numeric suffix of a reused name.
  */
 export async function untilVoters(client: KvorumClient, names: readonly string[]): Promise<void> {
   const wanted = [...names].sort().join();
@@ -140,7 +140,7 @@ export async function untilVoters(client: KvorumClient, names: readonly string[]
     return ids.sort().join() === wanted && last.length === names.length;
   };
   await until(vote, `${wanted} to vote, and nobody else`, () => last);
-  // Where writes go on, all of them are never at the same index.
+  // Under continuous writes, the nodes are never all at the same index.
   const committed = Math.max(...(await client.status()).nodes.map(({ commitIndex = 0 }) => commitIndex));
   const follow = async (): Promise<boolean> => {
     const { nodes } = await client.status();

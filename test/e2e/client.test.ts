@@ -1,4 +1,4 @@
-// The client in a process of its own, from the built package, and the page that describes it.
+// Runs the built client in a separate process, and checks its documentation.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,10 +13,10 @@ import { endAll, onEnd, startCluster, startProgram } from './processes.js';
 
 afterAll(endAll);
 
-test('with allowExitOnIdle a process ends without close, and not before its calls have', async () => {
+test('with allowExitOnIdle a process exits without close, but only after its calls complete', async () => {
   const server = await new TinyServer().start();
   onEnd(() => server.stop());
-  // Nobody is at the second endpoint: what dials it again and again does not keep the process either.
+  // Nothing listens on the second endpoint. Reconnect attempts must not keep the process alive either.
   const code = `
     import { connect } from 'kvorum';
     const endpoints = ['${server.endpoint}', '127.0.0.1:1'];
@@ -31,12 +31,12 @@ test('with allowExitOnIdle a process ends without close, and not before its call
   ] as const) {
     const program = ['--input-type=module', '--eval', code, ...words];
     const result = await startProgram(process.execPath, program, { cwd: root }).result;
-    // 13: it ended while something was awaited.
+    // Exit code 13 would mean that the process exited during a top-level await.
     expect(result).toMatchObject({ code: 0, stdout: output, stderr: '' });
   }
 });
 
-/** The examples of a page as one program against a cluster, and what it prints. */
+/** Runs the examples of a page as one program against a cluster, and returns its output. */
 async function outputOf(program: string): Promise<string[]> {
   expect(problemsOf([program])).toEqual([]);
   const { cluster } = await startCluster();
@@ -48,21 +48,21 @@ async function outputOf(program: string): Promise<string[]> {
     stderr,
     code: exitCode,
   } = await startProgram(process.execPath, words, { cwd: root }).result;
-  // What the listeners of docs/client.md are there to print, whenever a node answers late.
+  // The event listeners in docs/client.md print these lines whenever a node responds late.
   const listened = /^(n\d at \S+ answers|n\d is lost: .*|writes (wait|go to n\d))\n/gm;
   expect({ exitCode, stderr: stderr.replace(listened, '') }).toEqual({ exitCode: 0, stderr: '' });
   return stdout.trim().split('\n');
 }
 
-test('the examples of docs/transactions.md are one program, which prints what it should', async () => {
+test('the examples of docs/transactions.md run as one program with the expected output', async () => {
   const page = readFileSync(join(root, 'docs/transactions.md'), 'utf8');
   const [orders = '', ...others] = await outputOf(blocksOf(page, 'ts').join('\n'));
-  // Which two of three are served is up to them.
+  // Any two of the three orders may succeed.
   expect(orders.match(/true/g)).toHaveLength(2);
   expect(others).toEqual(['0 2', 'true 4', 'false users/42 1', '2 true', '6', '24 7']);
 });
 
-test('the examples of docs/history.md are one program, which prints what it should', async () => {
+test('the examples of docs/history.md run as one program with the expected output', async () => {
   const page = readFileSync(join(root, 'docs/history.md'), 'utf8');
   expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
     '2 deleted',
@@ -75,7 +75,7 @@ test('the examples of docs/history.md are one program, which prints what it shou
   ]);
 });
 
-test('the examples of docs/watch.md are one program, which prints what it should', async () => {
+test('the examples of docs/watch.md run as one program with the expected output', async () => {
   const page = readFileSync(join(root, 'docs/watch.md'), 'utf8');
   expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
     '1 put users/1 Ada undefined',
@@ -89,7 +89,7 @@ test('the examples of docs/watch.md are one program, which prints what it should
   ]);
 });
 
-test('the examples of docs/collections.md are one program, which prints what it should', async () => {
+test('the examples of docs/collections.md run as one program with the expected output', async () => {
   const page = readFileSync(join(root, 'docs/collections.md'), 'utf8');
   expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
     'Ada 0',
@@ -108,7 +108,7 @@ test('the examples of docs/collections.md are one program, which prints what it 
   ]);
 });
 
-test('the examples of docs/leases.md are one program, which prints what it should', async () => {
+test('the examples of docs/leases.md run as one program with the expected output', async () => {
   const page = readFileSync(join(root, 'docs/leases.md'), 'utf8');
   expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
     "true [ 'services/mail/1' ]",
@@ -118,7 +118,7 @@ test('the examples of docs/leases.md are one program, which prints what it shoul
   ]);
 });
 
-test('the examples of docs/locks.md are one program, which prints what it should', async () => {
+test('the examples of docs/locks.md run as one program with the expected output', async () => {
   const page = readFileSync(join(root, 'docs/locks.md'), 'utf8');
   expect(await outputOf(blocksOf(page, 'ts').join('\n'))).toEqual([
     'done',
@@ -135,7 +135,7 @@ describe('docs/client.md', () => {
   const page = readFileSync(join(root, 'docs/client.md'), 'utf8');
   const program = blocksOf(page, 'ts').join('\n');
 
-  test('its examples are one program, which compiles and prints what it should', async () => {
+  test('its examples compile and run as one program with the expected output', async () => {
     expect(await outputOf(program)).toEqual([
       'Ada true',
       'Grace 3',
@@ -152,7 +152,7 @@ describe('docs/client.md', () => {
     ]);
   });
 
-  test('it names every option, limit with its default, and error code', () => {
+  test('it lists every option, every limit with its default, and every error code', () => {
     const rows = [...page.matchAll(/^\| (`[^|]*`) \|([^|]*)\|/gm)];
     const named = new Set(
       rows.flatMap(([, names]) => [...(names ?? '').matchAll(/`(\w+)`/g)].map((m) => m[1])),

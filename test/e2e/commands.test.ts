@@ -1,4 +1,4 @@
-// The commands against a real cluster: what they print where, and their exit codes.
+// Runs the CLI commands against a real cluster, and checks stdout, stderr and exit codes.
 
 import { formatLevels } from '../../src/kv/format-level.js';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ beforeAll(async () => {
   shared = await startCluster();
 });
 
-/** Bash reads the file of interactive shells where its input is a socket, as Node's pipes are. */
+/** Bash reads `.bashrc` when its stdin is a socket, and Node's pipes are sockets. */
 const noRc = '--norc';
 
 afterAll(endAll);
@@ -44,7 +44,7 @@ describe('a cluster with TLS', () => {
   const authority = authorityOf();
   const { cert, key } = issued(authority, 'user/orders');
 
-  test('is reached with a certificate, and with one of another cluster it is not', async () => {
+  test('accepts its own client certificate and rejects one from another cluster', async () => {
     const tls = { ...issued(authority, 'node/n1'), requestCert: true };
     const server = await new TinyServer(0, tls).start();
     onEnd(() => server.stop());
@@ -54,7 +54,7 @@ describe('a cluster with TLS', () => {
       return join(folder, name);
     };
     const flags = ['--endpoints', server.endpoint, '--ca', save('ca.crt', authority.pem)];
-    // Containers are given texts where others have files.
+    // Containers often receive the PEM text instead of a file path.
     const environment = { KVORUM_CERT: cert, KVORUM_CERT_KEY: key };
     expect(await kvorum(['put', 'k', 'v', ...flags], { environment })).toMatchObject({ code: 0 });
     const files = ['--cert', save('own.crt', cert), '--key', save('own.key', key)];
@@ -66,7 +66,7 @@ describe('a cluster with TLS', () => {
     expect(refused.stderr).toContain('it belongs to the cluster shop, not wares');
   });
 
-  test('says nothing of what is in a key that cannot be used', async () => {
+  test('does not print the contents of an unusable private key', async () => {
     const [, secret = ''] = key.split('\n');
     for (const broken of [secret, key.replace('PRIVATE', 'PUBLIC'), key.slice(0, -40)]) {
       const environment = { KVORUM_CA: authority.pem, KVORUM_CERT: cert, KVORUM_CERT_KEY: broken };
@@ -79,7 +79,7 @@ describe('a cluster with TLS', () => {
 });
 
 describe('put and get', () => {
-  test('text: the revision, and the bare value', async () => {
+  test('put prints the revision and get prints the bare value', async () => {
     const put = await kvorum(['put', 'text', 'Grüße']);
     expect(put).toMatchObject({ code: 0, stderr: '' });
     expect(put.stdout).toMatch(/^revision \d+\n$/);
@@ -88,7 +88,7 @@ describe('put and get', () => {
     expect(get).toMatchObject({ code: 0, stderr: '' });
   });
 
-  test('every byte, through stdin and stdout', async () => {
+  test('every byte value survives stdin and stdout', async () => {
     const bytes = Buffer.from(Array.from({ length: 100_000 }, (_, index) => (index * 7) % 256));
     expect((await kvorum(['put', 'bytes', '-'], { input: bytes })).code).toBe(0);
     const { stdout } = await kvorum(['get', 'bytes']);
@@ -135,7 +135,7 @@ describe('put and get', () => {
     });
   });
 
-  test('conditions: exit code 4, and what the key is now', async () => {
+  test('a failed condition exits with 4 and shows the current state of the key', async () => {
     expect((await kvorum(['put', 'once', '1', '--if-absent'])).code).toBe(0);
     const absent = await kvorum(['put', 'once', '2', '--if-absent']);
     expect(absent.code, absent.stderr).toBe(4);
@@ -160,7 +160,7 @@ describe('put and get', () => {
     expect((await kvorum(['put', 'first', '2', '--if-revision', '-1'])).code).toBe(2);
   });
 
-  test('conditions with --json: the error says what the key is now, or that there is none', async () => {
+  test('a failed condition with --json reports the current entry or its absence', async () => {
     await shared.client.put('held', '1');
     const held = await kvorum(['put', 'held', '2', '--if-absent', '--json']);
     expect(held).toMatchObject({ code: 4, stdout: '' });
@@ -174,7 +174,7 @@ describe('put and get', () => {
 });
 
 describe('keys that are not text', () => {
-  // The shell hands over every byte, as a terminal does.
+  // The shell passes every byte through, as a terminal does.
   const inShell = (script: string): Promise<CommandResult> => {
     const environment = {
       ...shared.environment,
@@ -185,7 +185,7 @@ describe('keys that are not text', () => {
     }).result;
   };
 
-  test('are refused as raw bytes, which Node makes equal, and stay apart as \\xNN', async () => {
+  test('are rejected as raw bytes, which Node decodes lossily, and stay distinct as \\xNN', async () => {
     const raw = await inShell("kvorum put $'raw/\\xff' one");
     expect(raw).toMatchObject({ code: 2, stdout: '' });
     expect(raw.stderr).toMatch(/contains bytes that are not UTF-8/);
@@ -198,7 +198,7 @@ describe('keys that are not text', () => {
     expect((await kvorum(['count', '--prefix', 'raw/'])).stdout).toBe('2\n');
   });
 
-  test('can be given to the next command as they were printed, whatever they hold', async () => {
+  test('can be passed to another command exactly as printed', async () => {
     const keys = [
       'loop/\xff\n',
       'loop/a b ',
@@ -217,7 +217,7 @@ describe('keys that are not text', () => {
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout.match(/^deleted 1,/gm)).toHaveLength(keys.length + 1);
     expect((await kvorum(['count', '--prefix', 'loop/'])).stdout).toBe('0\n');
-    // A key that reads like an option deleted nothing but itself.
+    // Deleting a key that looks like an option deleted only that key.
     expect((await kvorum(['count', '--prefix', 'raw/'])).stdout).toBe('2\n');
   });
 });
@@ -234,7 +234,7 @@ describe('range, count and delete', () => {
     await shared.client.put(Buffer.from('722fff', 'hex'), 'not text');
   });
 
-  test('lines with what is not printable escaped', async () => {
+  test('prints lines with non-printable characters escaped', async () => {
     const { stdout, code } = await kvorum(['range', '--prefix', 'r/']);
     expect(code).toBe(0);
     expect(stdout.split('\n')).toEqual([
@@ -269,7 +269,7 @@ describe('range, count and delete', () => {
     ]);
   });
 
-  test('a reader that goes away ends it quietly', async () => {
+  test('exits quietly when the reader closes the pipe', async () => {
     await Promise.all(
       Array.from({ length: 2_000 }, (_, index) => shared.client.put(`many/${index}`, 'x'.repeat(100))),
     );
@@ -293,7 +293,7 @@ describe('range, count and delete', () => {
 });
 
 describe('status', () => {
-  test('every node, for people and as JSON', async () => {
+  test('shows every node, as text and as JSON', async () => {
     const { environment } = shared;
     const areAllThere = ({ stdout }: CommandResult): boolean =>
       !/unreachable|"reachable": ?false/.test(stdout);
@@ -326,7 +326,7 @@ describe('status', () => {
     }
   });
 
-  test('from one node it knows the others', async () => {
+  test('discovers the other nodes from one endpoint', async () => {
     const one = shared.cluster.endpoints[1] ?? '';
     const { stdout } = await runUntil(['status', '--endpoints', one]);
     expect(stdout).toMatch(/n1.*\n.*n2.*\n.*n3/);
@@ -340,7 +340,7 @@ describe('status', () => {
 });
 
 describe('upgrade', () => {
-  test('has nothing to do where every node knows no more, and shows the levels', async () => {
+  test('does nothing when the cluster is at the highest supported level, and shows the levels', async () => {
     const { environment } = shared;
     const { stdout, code } = await runUntil(['upgrade'], { environment });
     expect(code).toBe(0);
@@ -379,7 +379,7 @@ describe('errors with --json', () => {
     expect(error['exitCode']).toBe(code);
   });
 
-  test('come last where a command has said more, by signals too', async () => {
+  test('come last after other output, including after a signal', async () => {
     const command = startCommand(['sim', '--json', '--seeds', '1000000', '--workers', '1']);
     await untilSays(command, /sim/);
     command.child.kill('SIGINT');
@@ -391,7 +391,7 @@ describe('errors with --json', () => {
     });
   });
 
-  test('when the time is over: exit code 6, and that a write may have taken effect', async () => {
+  test('a timeout exits with 6 and warns that the write may have taken effect', async () => {
     const server = await new TinyServer().start();
     onEnd(() => server.stop());
     server.isMute = true;
@@ -404,14 +404,14 @@ describe('errors with --json', () => {
   });
 });
 
-describe('the page of the command line', () => {
+describe('the command-line reference', () => {
   const page = readFileSync(new URL('../../docs/command-line.md', import.meta.url), 'utf8');
   const examples = [...page.matchAll(/^kvorum (.*\S) +# (\{.*)$/gm)].map(([, line = '', json = '']) => ({
     parts: line.split(' '),
     expected: JSON.parse(json) as Record<string, unknown>,
   }));
 
-  test('shows what is printed: the same names, with the same kinds of values', async () => {
+  test('matches the real output in field names and value types', async () => {
     expect(examples.length).toBeGreaterThan(6);
     const kindsOf = (document: Record<string, unknown>): string[] =>
       Object.entries(document).map(([name, value]) => `${name}: ${value === null ? 'null' : typeof value}`);
@@ -425,7 +425,7 @@ describe('the page of the command line', () => {
   });
 });
 
-describe('wrong input', () => {
+describe('invalid input', () => {
   test.each([
     ['no command', []],
     ['an unknown command', ['putt', 'a', 'b']],
@@ -440,7 +440,7 @@ describe('wrong input', () => {
     ['a delete of two things', ['delete', 'a', '--prefix', 'b']],
     ['a prefix and a start', ['range', '--prefix', 'a', '--start', 'b']],
     ['an empty key', ['put', '', 'b']],
-  ])('%s: exit code 2, words on stderr, nothing on stdout', async (_name, parts) => {
+  ])('%s: exit code 2, a message on stderr, nothing on stdout', async (_name, parts) => {
     const { code, stdout, stderr } = await kvorum(parts);
     expect(code, stderr).toBe(2);
     expect(stdout).toBe('');
@@ -459,7 +459,7 @@ describe('wrong input', () => {
     expect(value.stderr).toMatch(/TOO_LARGE.*1[,.]?048[,.]?576/);
   });
 
-  test('a delete of an empty prefix: what to give instead, in the words of the command line', async () => {
+  test('a delete with an empty prefix: the message suggests the flag to use instead', async () => {
     await shared.client.put('kept', '1');
     const { code, stdout, stderr } = await kvorum(['delete', '--prefix', '']);
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
@@ -467,13 +467,13 @@ describe('wrong input', () => {
     expect((await kvorum(['get', 'kept'])).stdout).toBe('1');
   });
 
-  test('a port that cannot be: the message names the limit', async () => {
+  test('an out-of-range port: the message names the limit', async () => {
     const { code, stderr } = await kvorum(['get', 'a', '--endpoints', '127.0.0.1:99999']);
     expect(code, stderr).toBe(2);
     expect(stderr).toContain('"127.0.0.1:99999" is not host:port with a port from 1 to 65535');
   });
 
-  test('no cluster: exit code 5 after the time, as JSON if asked', async () => {
+  test('no cluster: exit code 5 after the timeout, as JSON on request', async () => {
     const [port] = await freePorts(1);
     const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '2s'];
     const { code, stderr } = await kvorum(['get', 'a', '--json', ...where]);
@@ -489,7 +489,7 @@ describe('wrong input', () => {
     expect((await kvorum(['--version'])).stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
   });
 
-  test('no colours where NO_COLOR is set or stderr is no terminal', async () => {
+  test('no colours when NO_COLOR is set or stderr is not a terminal', async () => {
     const plain = await kvorum(['put', '', 'x'], { environment: { NO_COLOR: '1' } });
     expect(plain.stderr).not.toContain('\u001b');
     const forced = await kvorum(['put', '', 'x'], { environment: { FORCE_COLOR: '1' } });
@@ -498,7 +498,7 @@ describe('wrong input', () => {
 });
 
 describe('bench', () => {
-  test('gives up after its time when nobody answers, and says so', async () => {
+  test('reports a timeout when no node responds', async () => {
     const [port] = await freePorts(1);
     const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '2s'];
     const { code, stdout, stderr } = await runUntilHeard(['bench', ...where]);
@@ -540,7 +540,7 @@ describe('bench', () => {
     await shared.client.delete({ prefix: 'bench/' });
   });
 
-  test('starts a cluster of its own and leaves nothing', async () => {
+  test('starts its own cluster and cleans it up', async () => {
     const folder = temporaryFolder();
     const short = ['--keys', '100', '--clients', '4', '--total', '100', '--warm-up', '1', '--ops', 'stale'];
     const { stdout } = await runUntil(['bench', '--data-dir', folder, ...short]);

@@ -1,4 +1,4 @@
-// Three real processes under the faults an operating system can deal out: SIGKILL, restart, SIGSTOP, SIGTERM.
+// Three real processes under process faults: SIGKILL, restart, SIGSTOP and SIGTERM.
 
 import { afterEach, describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/client/index.js';
@@ -15,7 +15,10 @@ import {
 
 afterEach(endAll);
 
-/** A call whose question is under way at its deadline ends with TIMEOUT: then it is called again. */
+/**
+ * Retries the call until it fails with UNAVAILABLE. A request that is in flight at its deadline fails with
+ * TIMEOUT instead.
+ */
 async function untilUnavailable(call: () => Promise<unknown>): Promise<void> {
   const answered = (): never => {
     throw new InVain('there was an answer');
@@ -49,7 +52,7 @@ describe('three processes', () => {
     expect(new Set(nodes.map((node) => node.stateHash)).size).toBe(1);
   });
 
-  test('go on when the leader is killed, and it catches up when it is started again', async () => {
+  test('keep serving when the leader is killed, and it catches up after a restart', async () => {
     const { cluster, client } = await startCluster();
     const first = await currentLeader(client);
     await client.put('a', '1');
@@ -65,7 +68,7 @@ describe('three processes', () => {
     expect(nodes.find((node) => node.id === first)).toMatchObject({ reachable: true, state: 'running' });
   });
 
-  test('elect another leader while one is under SIGSTOP, which never answers with old data', async () => {
+  test('replace a leader under SIGSTOP, which never returns stale data', async () => {
     const { cluster, client } = await startCluster();
     const stopped = await currentLeader(client);
     const address = cluster.nodes.find((node) => node.id === stopped)?.address ?? '';
@@ -73,7 +76,7 @@ describe('three processes', () => {
     await direct.put('a', 'before');
     cluster.signal(stopped, 'SIGSTOP');
     await client.put('a', 'after');
-    // The first node still believes that it leads at the moment it wakes up.
+    // On resuming, the first node still believes that it is the leader.
     const reading = direct.get('a');
     cluster.signal(stopped, 'SIGCONT');
     expect((await reading)?.text()).toBe('after');
@@ -82,7 +85,7 @@ describe('three processes', () => {
     expect(new Set(nodes.map((node) => node.stateHash)).size).toBe(1);
   });
 
-  test('hand leadership over on SIGTERM: no write fails, and the node ends with code 0', async () => {
+  test('transfer leadership on SIGTERM: no write fails, and the node exits with 0', async () => {
     const { cluster, client } = await startCluster();
     const leader = await currentLeader(client);
     let stop = false;
@@ -104,7 +107,7 @@ describe('three processes', () => {
     expect(await currentLeader(client)).not.toBe(leader);
   });
 
-  test('without a quorum calls end with UNAVAILABLE by their deadline, and work again after', async () => {
+  test('fail calls with UNAVAILABLE by their deadline without a quorum, and recover afterwards', async () => {
     const { cluster, client } = await startCluster();
     await client.put('a', '1');
     await cluster.kill('n2');
@@ -116,12 +119,12 @@ describe('three processes', () => {
     await Promise.all(calls.map(untilUnavailable));
     cluster.start('n2');
     await client.put('b', '1');
-    // What a majority does not have is not lost for ever either: the write above may or may not have
-    // happened.
+    // An entry that missed a majority can still commit later, so the write above may or may not have been
+    // applied.
     expect(['1', '2']).toContain((await client.get('a'))?.text());
   });
 
-  test('lose nothing while each in turn is killed and started again under load', async () => {
+  test('lose nothing while each node is killed and restarted under load', async () => {
     const script = new URL('./kill-each.js', import.meta.url).pathname;
     const flags = ['--writes', '3000', '--turns', '1', '--patience-ms', String(patienceMs)];
     const result = await startProgram(process.execPath, [script, ...flags]).result;

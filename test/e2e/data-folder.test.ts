@@ -1,5 +1,5 @@
-// The data folder of a real node, LevelDB's files included: for the account of the node alone, whatever its
-// umask. And what its default place is named after.
+// The data directory of a real node, including LevelDB's files, is private to its user under any umask. Also
+// checks the node name, from which the default path is derived.
 
 import { chmodSync, existsSync, lstatSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ async function oneNode(): Promise<{ folder: string; file: string; data: string; 
   return { folder, file, data: join(folder, 'n1'), endpoint };
 }
 
-/** The modes of the folder and of all in it, each once. Throws when a file gets another name meanwhile. */
+/** The distinct modes of the directory and everything in it. Throws if a file is renamed during the scan. */
 function modesBelow(data: string): { folders: string[]; files: string[] } {
   const all = readdirSync(data, { recursive: true, encoding: 'utf8' }).map((name) => join(data, name));
   const modes = (isFolder: boolean): string[] => {
@@ -39,7 +39,7 @@ function modesBelow(data: string): { folders: string[]; files: string[] } {
 
 const closed = { folders: ['700'], files: ['600'] };
 
-test.each(['000', '077'])('under umask %s nobody else may read what a node stores', async (umask) => {
+test.each(['000', '077'])('under umask %s no other user can read the data of a node', async (umask) => {
   const { file, data, endpoint } = await oneNode();
   const run = `umask ${umask}; exec "$0" "$1" start --cluster "$2" --node n1 --data-dir "$3"`;
   const start = (): ReturnType<typeof startProgram> =>
@@ -52,7 +52,7 @@ test.each(['000', '077'])('under umask %s nobody else may read what a node store
   first.child.kill('SIGTERM');
   await first.result;
   expect(first.stderr()).not.toContain('folderNarrowed');
-  // Somebody opens all of it: the next start closes it again, and says so.
+  // Loosen all permissions. The next start must tighten them and log that it did.
   for (const name of readdirSync(data, { recursive: true, encoding: 'utf8' })) {
     chmodSync(join(data, name), lstatSync(join(data, name)).isDirectory() ? 0o755 : 0o644);
   }
@@ -64,7 +64,7 @@ test.each(['000', '077'])('under umask %s nobody else may read what a node store
   expect(second.stderr()).toContain('accessible to other accounts (mode 0755)');
 });
 
-test.each(['..', '../n1', '-n1'])('start --node=%s is refused with the rule', async (id) => {
+test.each(['..', '../n1', '-n1'])('start --node=%s is rejected with the naming rule', async (id) => {
   const { folder, file } = await oneNode();
   const { code, stderr } = await runCommand(['start', '--cluster', file, `--node=${id}`], { cwd: folder });
   expect(code, stderr).toBe(2);

@@ -1,6 +1,5 @@
-// A node whose process may have few files and sockets open: too few and it says so before anything else; few
-// and it says how many clients it takes, and a storm of them takes nothing from its log, its store or those
-// who were there before.
+// A node under a low file descriptor limit. If the limit is too low, it fails at once. Otherwise it logs how
+// many clients it accepts, and a connection storm does not starve its log, its store or existing clients.
 
 import { writeFileSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
@@ -25,12 +24,12 @@ import {
 
 afterEach(endAll);
 
-/** A cluster of one, in a process that may have so many descriptors. */
+/** Starts a single-node cluster in a process limited to `limit` file descriptors. */
 async function startWithin(limit: number): Promise<{ readonly port: number; readonly node: RunningCommand }> {
   const folder = temporaryFolder();
   const [port = 0] = await freePorts(1);
   const cluster = join(folder, 'cluster.json');
-  // Small segments: the node opens files all the time.
+  // Small segments make the node open files constantly.
   const wal = { segmentBytes: 65_536 };
   writeFileSync(cluster, JSON.stringify({ members: [{ id: 'n1', address: `127.0.0.1:${port}` }], wal }));
   const flags = ['--cluster', cluster, '--node', 'n1', '--data-dir', join(folder, 'n1')];
@@ -39,7 +38,9 @@ async function startWithin(limit: number): Promise<{ readonly port: number; read
   return { port, node: startProgram('sh', parts) };
 }
 
-/** Comes as a client that stays. Resolves with `greeted`, or with why it was sent away. */
+/**
+ * Connects as a client and stays connected. Resolves with `greeted`, or with the reason for the rejection.
+ */
 async function greet(port: number): Promise<string> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/client`);
   onEnd(() => socket.terminate());
@@ -53,8 +54,8 @@ async function greet(port: number): Promise<string> {
   return until(() => answer, 'an answer to a hello');
 }
 
-// With fewer some versions of Node do not even begin to read the program.
-test.each([40, 60, loadingFilesMin - 1])('a limit of %i is refused in words', async (limit) => {
+// Below 40, some versions of Node cannot even load the program.
+test.each([40, 60, loadingFilesMin - 1])('a limit of %i is rejected with a clear error', async (limit) => {
   const { node } = await startWithin(limit);
   const { code, stderr } = await node.result;
   expect(stderr).toMatch(/ulimit -n/);
@@ -62,7 +63,7 @@ test.each([40, 60, loadingFilesMin - 1])('a limit of %i is refused in words', as
   expect(code).toBe(2);
 });
 
-test('a storm of clients beyond a low limit is refused, and harms nobody', async () => {
+test('a connection storm beyond a low limit is rejected without affecting other clients', async () => {
   const { node, port } = await startWithin(loadingFilesMin);
   await untilSays(node, /listens on/);
   const planned = /at most (\d+) clients at once .*; the file descriptor limit is 128\b/;
@@ -73,18 +74,18 @@ test('a storm of clients beyond a low limit is refused, and harms nobody', async
   const client = await connectTo([`127.0.0.1:${port}`]);
   await client.put('before', '1');
 
-  // More at once than there are descriptors, that never say anything …
+  // First, more silent connections at once than there are descriptors.
   for (let count = 0; count < 2 * loadingFilesMin; count++) {
     const silent = connectSocket(port, '127.0.0.1').on('error', () => undefined);
     onEnd(() => silent.destroy());
   }
-  // … and one after the other those that say hello and stay.
+  // Then, one at a time, clients that complete the handshake and stay connected.
   let greeted = 0;
   let answer = await greet(port);
   for (; answer === 'greeted' && greeted < loadingFilesMin; answer = await greet(port)) greeted++;
   expect(answer).toMatch(new RegExp(`^OVERLOADED: .*limit of ${clientsMax} clients`));
   expect(greeted).toBe(clientsMax - 1);
-  // Through several segments of the log.
+  // Write enough to fill several log segments.
   for (let round = 0; round < 20; round++) await client.put('large', new Uint8Array(30_000));
   expect(node.child.exitCode).toBeNull();
   expect(node.stderr()).not.toMatch(/nodeFailed|damaged/);

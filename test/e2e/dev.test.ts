@@ -1,4 +1,4 @@
-// `kvorum dev` as a user meets it: ready, usable, and never a process left behind.
+// `kvorum dev` becomes ready, is usable, and never leaves a process running.
 
 import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ interface Dev {
   readonly endpoints: string;
 }
 
-/** The first of three free ports in a row. */
+/** The first of three consecutive free ports. */
 async function firstPort(): Promise<number> {
   const [port] = await freePorts(3);
   return port ?? 0;
@@ -53,7 +53,7 @@ async function nodePids(dev: Dev): Promise<number[]> {
 }
 
 describe('kvorum dev', () => {
-  test('says when it is ready, how to use it, stops on Ctrl-C, and finds all data again', async () => {
+  test('reports readiness and usage, stops on Ctrl-C, and keeps its data across restarts', async () => {
     const folder = join(temporaryFolder(), 'data');
     const dev = startDev(folder, await firstPort());
     await untilReady(dev);
@@ -61,7 +61,7 @@ describe('kvorum dev', () => {
     expect(dev.command.stdout()).toContain(dev.endpoints);
     expect(readFileSync(join(folder, '.gitignore'), 'utf8')).toMatch(/^\*$/m);
 
-    // The three commands it prints work as they stand.
+    // The three commands that it prints work verbatim.
     const commands = dev.command
       .stdout()
       .split('\n')
@@ -93,7 +93,7 @@ describe('kvorum dev', () => {
     await untilGone(secondPids);
   });
 
-  test('is what it was when copies of its folders are put back', async () => {
+  test('returns to an earlier state when copies of its directories are restored', async () => {
     const folder = join(temporaryFolder(), 'data');
     const port = await firstPort();
     const session = async (parts: readonly string[]): Promise<string> => {
@@ -131,14 +131,14 @@ describe('kvorum dev', () => {
     dev.command.child.kill('SIGINT');
     const { code, stderr } = await dev.command.result;
     expect(code, stderr).toBe(0);
-    // Whatever was started has let go of its port and its folder: the same again comes up.
+    // All processes have released their ports and directories, so a second start succeeds.
     const again = startDev(join(temporaryFolder(), 'data'), port);
     await untilReady(again);
     again.command.child.kill('SIGINT');
     await again.command.result;
   });
 
-  test('refuses another size or port for a folder in use, and ends when a port is taken', async () => {
+  test('rejects a different size or port for an existing directory, and exits when a port is in use', async () => {
     const folder = join(temporaryFolder(), 'data');
     const port = await firstPort();
     const dev = startDev(folder, port);
@@ -162,7 +162,7 @@ describe('kvorum dev', () => {
       String(port),
     ]);
     expect(clash.code, clash.stderr).toBe(2);
-    // One sentence: which port, and what to do. No node was started for it.
+    // One sentence names the port and the remedy. No node was started.
     expect(clash.stderr).toMatch(
       new RegExp(`^error: port ${port} of 127\\.0\\.0\\.1 is in use.*--port \\d+ --data-dir \\S+\\n$`),
     );

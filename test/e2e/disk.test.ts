@@ -1,6 +1,6 @@
-// Damaged and full disks under real processes: what the others cannot repair stops the node, which says what
-// and where; the others go on, and nothing that was acknowledged is lost. What they can repair:
-// snapshots.test.ts.
+// Corrupt and full disks under real processes. A fault that peers cannot repair stops the node with an error
+// that locates it. The other nodes keep serving, and no acknowledged write is lost. Repairable faults are
+// tested in snapshots.test.ts.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ import {
 
 afterEach(endAll);
 
-/** Starts n1 outside the cluster's supervision, to see how it ends. */
+/** Starts n1 outside the cluster's supervision, to observe how it exits. */
 function startFirst({ cluster }: Pick<TestCluster, 'cluster'>): Promise<CommandResult> {
   const folder = cluster.nodes[0]?.dataDirectory ?? '';
   return runCommand(['start', '--cluster', cluster.clusterFile, '--node', 'n1', '--data-dir', folder]);
@@ -47,7 +47,7 @@ async function expectOthersGoOn({ client }: Pick<TestCluster, 'client'>): Promis
 }
 
 describe('a node', () => {
-  test('alone in its cluster, with a flipped bit in its log, does not start, and says where', async () => {
+  test('without peers refuses to start on a flipped bit in its log, and reports the location', async () => {
     const [port] = await freePorts(1);
     const cluster = new LocalCluster({ directory: temporaryFolder(), ports: [port ?? 0], logLevel: 'error' });
     onEnd(() => cluster.stopAll());
@@ -69,7 +69,7 @@ describe('a node', () => {
     expect(readFileSync(path).equals(bytes), 'a damaged log is left as it is').toBe(true);
   });
 
-  test('with data of a newer format does not start, and says so', async () => {
+  test('refuses to start on data of a newer format, and explains why', async () => {
     const shared = await startCluster();
     await writeSome(shared);
     await shared.cluster.stop('n1');
@@ -83,10 +83,10 @@ describe('a node', () => {
 });
 
 describe('a cluster', () => {
-  test('whose log is at its quota refuses writes with NO_SPACE and goes on reading', async () => {
+  test('whose log is at its quota rejects writes with NO_SPACE and still serves reads', async () => {
     const { client, cluster } = await startCluster({
       wal: { segmentBytes: 65_536, quotaBytes: 262_144 },
-      // Never cut: by itself the log stays below half of its quota.
+      // Disable truncation, which would keep the log below half of its quota.
       snapshot: { logBytesMax: 268_435_456 },
     });
     let written = 0;

@@ -1,4 +1,4 @@
-// Transactions and the past from the command line, against a real cluster.
+// Transactions and history from the command line, against a real cluster.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ async function revisionOf(parts: readonly string[]): Promise<number> {
 }
 
 describe('txn', () => {
-  test('does what the example of docs/transactions.md says', async () => {
+  test('behaves as in the example of docs/transactions.md', async () => {
     const [file = ''] = blocksOf(readFileSync(join(root, 'docs/transactions.md'), 'utf8'), 'yaml');
     const first = await kvorum(['txn', '-'], file);
     expect(first).toMatchObject({ code: 0, stderr: '' });
@@ -34,7 +34,7 @@ describe('txn', () => {
     expect(second.stdout).toMatch(/^failure, revision \d+\nnames\/ada\tusers\/42\n$/);
   });
 
-  test('tells where a file is wrong, and does nothing', async () => {
+  test('reports the location of an error in the file, and applies nothing', async () => {
     const wrong = 'success:\n  - { put: wrong, value: [1] }\n  - { putt: wrong }\n';
     for (const [text, words] of [
       [wrong, 'stdin, line 2, column 19: value must be text'],
@@ -57,7 +57,7 @@ describe('txn', () => {
   });
 });
 
-test('what was changed is told and taken back, until it is compacted', async () => {
+test('changes can be listed and reverted until they are compacted', async () => {
   const first = await revisionOf(['put', 'told/a', '1']);
   await revisionOf(['put', 'told/b', '1']);
   const last = await revisionOf(['delete', '--prefix', 'told/']);

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-// Holds a lock and writes under its guard, again and again, without ever asking whether it still has it: what
-// the cluster makes of that is for `paused-holder.test.ts`. Says when it holds the lock, when and why the
-// signal of the lock has aborted, and when a write was refused, which is its last one.
+// Helper for `paused-holder.test.ts`. Acquires a lock and writes under its guard in a loop, without checking
+// that it still holds it. Prints when it acquires the lock, when and why the lock's signal aborts, and when a
+// write is rejected, which ends the loop.
 //
 //   node test/e2e/holder.js LOCK TTL_MS KEY VALUE ENDPOINT...
 //
-// Needs the built package (`npm run build`). Ends when stdin does: never left behind by whoever started it.
+// Needs the built package (`npm run build`). Exits when stdin closes, so it never outlives its parent.
 
 import { connect, KvorumError } from '../../dist/client/index.js';
 

@@ -1,5 +1,4 @@
-// What the one port of a node answers to plain HTTP: health and metrics, and that a wrong request harms
-// nothing.
+// Plain HTTP on a node's port: health checks, metrics and malformed requests.
 
 import { connect as connectSocket } from 'node:net';
 import { join } from 'node:path';
@@ -58,7 +57,7 @@ describe('HTTP', () => {
     expect(body).toMatch(/^# TYPE kvorum_\w+ (gauge|counter|histogram|summary)$/m);
   });
 
-  test('other paths are not found; bytes that are not HTTP end their connection only', async () => {
+  test('other paths return 404, and non-HTTP bytes close only their connection', async () => {
     expect((await get(shared.cluster.endpoints[0], '/nowhere')).status).toBe(404);
     const port = Number(shared.cluster.endpoints[0]?.split(':')[1]);
     const socket = connectSocket(port, '127.0.0.1');

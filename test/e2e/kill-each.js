@@ -1,15 +1,14 @@
 #!/usr/bin/env node
-// Writes through the client while every node in turn is killed with SIGKILL and started again, then checks
-// that each acknowledged write is there, that none was applied twice, and that all nodes agree.
+// Writes through the client while each node is killed with SIGKILL and restarted. Then checks that every
+// acknowledged write exists, that none was applied twice, and that all nodes agree.
 //
 //   node test/e2e/kill-each.js [--writes 20000] [--writers 64] [--turns 2] [--patience-ms 60000]
 //
-// Needs the built package (`npm run build`). Exit code 0 when everything holds, 1 with the list of what does
-// not.
+// Needs the built package (`npm run build`). Exits with 0 on success, or with 1 and a list of violations.
 //
-// Three quarters of the writes go to a key of their own, with the condition that the key is new: applied
-// twice, the second time is a conflict or a second revision. The rest overwrite one key per writer: its
-// `version` counts how often a write was applied. A write whose outcome is unknown counts as either.
+// Three quarters of the writes create a unique key, on condition that it does not exist, so a duplicate shows
+// as a conflict or a second revision. The rest overwrite one key per writer, whose `version` counts the
+// applied writes. A write with an unknown outcome may count either way.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -30,19 +29,19 @@ const { values } = parseArgs({
   },
 });
 
-/** How long anything may take that is waited for. */
+/** The timeout of every wait. */
 const patienceMs = Number(values['patience-ms']);
 
-/** Every write in order of its number, with what became of it. */
+/** Records every write, in sequence order, with its outcome. */
 class Ledger {
   /** @param {number} total */
   constructor(total) {
     this.total = total;
     this.next = 0;
     this.acknowledged = 0;
-    /** Key to the one revision at which it was written, 0 where the outcome is unknown. */
+    /** Maps each key to the revision of its only write, or 0 if the outcome is unknown. */
     this.unique = new Map();
-    /** Key to the acknowledged and the unknown writes, the last acknowledged value and its revision. */
+    /** Maps each key to its acknowledged and unknown writes, and its last acknowledged value and revision. */
     this.repeated = new Map();
     this.unknown = 0;
     this.failures = [];
@@ -54,7 +53,7 @@ class Ledger {
   }
 }
 
-/** One writer: takes numbers below the limit and writes them, one after the other. */
+/** One writer: claims sequence numbers below `limit` and writes them one at a time. */
 async function write(client, writer, ledger, limit) {
   for (let number = ledger.take(limit); number !== undefined; number = ledger.take(limit)) {
     const repeats = number % 4 === 3;
@@ -91,7 +90,7 @@ function note(ledger, key, written) {
   ledger.repeated.set(key, known);
 }
 
-/** What the store holds against what was acknowledged. */
+/** Compares the store's contents with the acknowledged writes. */
 async function check(client, ledger, firstRevision) {
   const complaints = [...ledger.failures];
   const byKey = new Map();
@@ -135,7 +134,7 @@ async function check(client, ledger, firstRevision) {
   return { complaints, nodes };
 }
 
-/** The status in which every node reports the hash of the same index. */
+/** Waits for a status in which all nodes report a state hash for the same index. */
 async function agreement(client) {
   let status;
   const giveUpAt = performance.now() + patienceMs;
@@ -148,7 +147,7 @@ async function agreement(client) {
   throw new Error(`the nodes do not reach the same index: ${JSON.stringify(status)}`);
 }
 
-/** Writes everything in stages; in each one a node is killed at the start and comes back half way. */
+/** Writes in stages. Each stage kills a node at its start and restarts it halfway through. */
 async function writeThroughKills(cluster, clients, observer, ledger) {
   const stages = Number(values.turns) * cluster.nodes.length;
   for (let stage = 0; stage < stages; stage++) {

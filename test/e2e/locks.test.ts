@@ -1,5 +1,5 @@
-// Locks, elections and leases from the command line, against a real cluster: what a command gets, and how it
-// ends when others may have the lock.
+// Locks, elections and leases from the command line, against a real cluster: the child command's environment,
+// and how it is stopped when the lock is lost.
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,14 +35,14 @@ const withLongTtl = ([verb = '', ...rest]: readonly string[]): string[] =>
 
 const kvorum = (...parts: readonly string[]): Promise<CommandResult> =>
   runCommand(withLongTtl(parts), { environment: shared.environment });
-/** As a shell starts it. */
+/** Starts the command the way a shell does. */
 const start = (...parts: readonly string[]): RunningCommand =>
   startCommand(withLongTtl(parts), { environment: shared.environment, ownGroup: true });
 const inShell = (script: string): string[] => ['--', 'sh', '-c', script];
-/** In scripts. */
+/** The kvorum command, for use in shell scripts. */
 const program = `"${process.execPath}" "${commandPath}"`;
 
-/** Ends the lease by which a lock is held, as when its holder was not heard of. */
+/** Revokes the lease of a lock, as if its holder had stopped renewing it. */
 async function takeAway(name: string): Promise<void> {
   const [holder] = await shared.client.range({ prefix: `${name}/` }).all();
   await shared.client.revokeLease(holder?.leaseId ?? 0);
@@ -82,7 +82,7 @@ async function skipUntilExit(holder: ShiftableCommand): Promise<CommandResult> {
 const numbersIn = (text: string): number[] => (text.match(/\d+/g) ?? []).map(Number);
 
 describe('lock', () => {
-  test('runs its command with what it needs to write under the lock, one after the other', async () => {
+  test('runs commands one at a time, each with the environment for guarded writes', async () => {
     const write = `${program} put "job $1" "$KVORUM_LOCK_NAME $KVORUM_LOCK_KEY $KVORUM_LOCK_TOKEN"`;
     const command = `${program} put busy x --if-absent && ${write} && ${program} delete busy; exit 7`;
     const results = await Promise.all(
@@ -100,7 +100,7 @@ describe('lock', () => {
     expect(await shared.client.count({ prefix: 'a b/' })).toBe(0);
   });
 
-  test('stops its command when it is lost, with all that this has started, and says so', async () => {
+  test('stops the command and its descendants when the lock is lost, and reports it', async () => {
     const patient = `trap '' TERM; sleep 900 & echo $! $$; while :; do wait; done`;
     for (const [script, json] of [
       ['sleep 900 & echo $! $$; wait', []],
@@ -118,9 +118,9 @@ describe('lock', () => {
     }
   });
 
-  test('refuses what a command writes that has lost it', async () => {
+  test('rejects the writes of a command that has lost the lock', async () => {
     await shared.client.put('state', 'theirs');
-    // Its lease is kept so rarely that it is not known yet.
+    // The lease is renewed so rarely that the holder has not noticed the loss yet.
     const script = `echo ready; read -r line; ${program} put state ours; echo "ended $?"`;
     const lock = startCommand(['lock', 'late', '--ttl', '1000s', ...inShell(script)], {
       environment: shared.environment,
@@ -137,7 +137,7 @@ describe('lock', () => {
     expect((await lock.result).code).toBe(8);
   });
 
-  test('passes on signals, and ends as its command does', async () => {
+  test('forwards signals and exits with the status of its command', async () => {
     const script = `trap 'echo told; exit 5' TERM; echo ready; while :; do sleep 0.1; done`;
     const told = start('lock', 'told', ...inShell(script));
     await untilSays(told, /ready/);
@@ -161,7 +161,7 @@ describe('lock', () => {
     expect(JSON.parse(stderr)).toMatchObject({ error: { code: 'COMMAND', exitCode: 130 } });
   });
 
-  test('without a command is held until Ctrl-C; who does not wait for it has exit code 6', async () => {
+  test('without a command holds the lock until Ctrl-C; a contender that does not wait exits with 6', async () => {
     const lock = start('lock', 'held');
     await untilSays(lock, /^held\/[0-9a-f]+@\d+\n/);
     const guard = lock.stdout().trim();
@@ -181,7 +181,7 @@ describe('lock', () => {
       ['put', 'guarded', '2'],
       ['delete', 'guarded'],
     ]) {
-      // Who has the lock is told only when that is quick.
+      // The current holder is reported only if the lookup is fast enough.
       const { code, stderr } = await until(async () => {
         const result = await kvorum(...parts, '--guard', guard);
         return (result.code !== 4 || / now\b/.test(result.stderr)) && result;
@@ -196,7 +196,7 @@ describe('lock', () => {
     expect((await shared.client.get('guarded'))?.text()).toBe('1');
   });
 
-  test('is given up by Ctrl-C, and leaves the line; shared ones and places are held together', async () => {
+  test('leaves the wait queue on Ctrl-C; shared locks and semaphore permits are held concurrently', async () => {
     const holders = [start('lock', 'both', '--shared'), start('lock', 'both', '--shared')];
     for (const holder of holders) await untilSays(holder, /@/);
     const waiting = start('lock', 'both');
@@ -214,7 +214,7 @@ describe('lock', () => {
 });
 
 describe('elect', () => {
-  test('runs its command in each term until it has ended; others see who leads', async () => {
+  test('runs its command in each term until the command exits; observers see the leader', async () => {
     const observer = start('elect', 'boss', '--observe');
     await untilSays(observer, /^0\t\\none\n/);
     const script = 'echo "term $KVORUM_LOCK_TOKEN"; read -r line; exit 3';
@@ -234,7 +234,7 @@ describe('elect', () => {
     expect(await observer.result).toMatchObject({ code: 130, stderr: '' });
   });
 
-  test('does not stand again after SIGTERM, though its command outlasts its term', async () => {
+  test('does not campaign again after SIGTERM, even if its command outlasts the term', async () => {
     const script = `trap 'echo told' TERM; echo begun; for turn in 1 2; do sleep 900 & wait; done`;
     const candidate = startShiftable('elect', 'ending', ...inShell(script));
     await untilSays(candidate, /begun\n/);
@@ -266,7 +266,7 @@ describe('elect', () => {
 });
 
 describe('lease', () => {
-  test('is granted, kept, listed and revoked by commands that come and go', async () => {
+  test('is granted, renewed, listed and revoked by separate commands', async () => {
     const id = (await kvorum('lease', 'grant', '1000s')).stdout.trim();
     expect((await kvorum('put', 'leased', '1', '--lease', id)).code).toBe(0);
     expect((await kvorum('lease', 'keys', id)).stdout).toBe('leased\n');
@@ -285,7 +285,7 @@ describe('lease', () => {
     }
   });
 
-  test('--ttl: the key goes by itself', async () => {
+  test('--ttl: the key expires', async () => {
     expect((await kvorum('put', 'short', '1', '--ttl', '1s')).code).toBe(0);
     await until(async () => (await shared.client.get('short')) === undefined, 'a key to go');
   });
@@ -302,7 +302,7 @@ test.each([
   ['--observe cannot be used with', 'elect a --observe --value b'],
   ['It must be a whole number', 'lease keep x'],
   ["unknown command 'lend'", 'lease lend'],
-])('wrong input: %s', async (words, line) => {
+])('invalid input: %s', async (words, line) => {
   const { code, stdout, stderr } = await kvorum(...line.split(' '));
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
   expect(stderr).toContain(words);

@@ -1,5 +1,5 @@
-// The log of a real node: nobody has to read it, whoever reads it learns why a node ended, and strangers
-// cannot fill it.
+// The log output of a real node: an unread log does not block the node, the log explains why the node exited,
+// and unauthenticated connections cannot flood it.
 
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import {
@@ -45,7 +45,7 @@ async function oneNode(folder: string): Promise<OneNode> {
   return { flags, data, endpoint };
 }
 
-/** A pipe that is full; `read` takes what is in it. */
+/** A full pipe. `read` drains it. */
 interface FullPipe {
   readonly writeEnd: number;
   read(): string;
@@ -77,11 +77,11 @@ function fullPipe(folder: string): FullPipe {
       throw error;
     }
   };
-  // Blocks, as a shell leaves it to what it starts.
+  // The write end is blocking, as it is for a process started by a shell.
   return { writeEnd: openSync(path, constants.O_WRONLY), read };
 }
 
-/** As `stderr` of the node; a socket instead of a pipe when it is left to Node. */
+/** Starts a node with the given `stderr`. For `'pipe'`, Node creates a socket instead of a pipe. */
 function startUnread(node: OneNode, stderr: number | 'pipe'): ChildProcess {
   const child = spawn(process.execPath, [commandPath, ...node.flags], {
     stdio: ['ignore', 'ignore', stderr],
@@ -94,7 +94,7 @@ const hasEnded = ({ exitCode, signalCode }: ChildProcess): boolean =>
   exitCode !== null || signalCode !== null;
 
 test.skipIf(process.platform === 'win32')(
-  'a node serves and ends while its log is a full pipe that nobody reads',
+  'a node serves and exits while its log is a full, unread pipe',
   async () => {
     const folder = temporaryFolder();
     const node = await oneNode(folder);
@@ -104,7 +104,7 @@ test.skipIf(process.platform === 'win32')(
     const client = await connectTo([node.endpoint]);
     for (let i = 0; i < 100; i++) await client.put(`k/${i}`, 'v');
     expect(await client.count({ prefix: 'k/' })).toBe(100);
-    // Somebody looks at last: nothing was lost, for there was room in the buffer.
+    // Drain the pipe. No line was lost, because the buffer had capacity.
     let text = '';
     await until(
       () => (text += pipe.read()).includes('this node is the leader'),
@@ -119,7 +119,7 @@ test.skipIf(process.platform === 'win32')(
 );
 
 test.skipIf(process.platform === 'win32')(
-  'a node ends although its last lines cannot be written',
+  'a node exits even if its last log lines cannot be written',
   async () => {
     const folder = temporaryFolder();
     const node = await oneNode(folder);
@@ -135,7 +135,7 @@ test.skipIf(process.platform === 'win32')(
   },
 );
 
-test('whoever reads the log late learns why the node ended', async () => {
+test('a late reader of the log still sees why the node exited', async () => {
   const folder = temporaryFolder();
   const node = await oneNode(folder);
   const first = startCommand(node.flags);
@@ -164,7 +164,7 @@ test('whoever reads the log late learns why the node ended', async () => {
   expect(text).toContain('kvorum n1 stopped:');
 });
 
-test('strangers do not fill the log', async () => {
+test('unauthenticated connections do not flood the log', async () => {
   const node = await oneNode(temporaryFolder());
   const command = startCommand([...node.flags, '--log-level', 'info']);
   await untilSays(command, /this node is the leader/);
@@ -189,7 +189,7 @@ test('strangers do not fill the log', async () => {
   expect(lines.length).toBeLessThan(minutes * 20_000);
   command.child.kill('SIGTERM');
   await command.result;
-  // How often it happened is told at the end.
+  // The number of occurrences is logged at shutdown.
   const closed = command
     .stderr()
     .slice(before)
@@ -199,7 +199,7 @@ test('strangers do not fill the log', async () => {
   expect(told.reduce((sum, count) => sum + count, 0)).toBe((rounds / 2) * 25);
 });
 
-/** Sends what no member and no client sends, and waits for the end of the link. */
+/** Sends data that is valid from neither a member nor a client, and waits for the connection to close. */
 function strange(endpoint: string, asPeer: boolean, junk: Buffer | undefined): Promise<void> {
   return new Promise((resolve) => {
     const socket = new WebSocket(`ws://${endpoint}/${asPeer ? 'raft' : 'client'}`);

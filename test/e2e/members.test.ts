@@ -1,5 +1,5 @@
-// Members come and go under writes, as an operator makes them, and no acknowledged write is lost or there
-// twice. What cannot be is refused with words that say what to do, and disturbs nothing.
+// Membership changes under write load lose and duplicate no acknowledged write. An invalid change is rejected
+// with advice and has no effect.
 
 import { writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
@@ -22,7 +22,9 @@ afterEach(endAll);
 
 const counters = 3;
 
-/** Writes numbered keys, each once, and counts, until it is told to stop. Each write must be acknowledged. */
+/**
+ * Writes numbered keys, each once, and increments counters until stopped. Every write must be acknowledged.
+ */
 class Writer {
   written = 0;
   readonly counted = Array.from({ length: counters }, () => 0);
@@ -36,7 +38,7 @@ class Writer {
     this.name = name;
     this.client = client;
     this.ended = this.run();
-    // Whoever waits for the next write or the end hears of it.
+    // The error is reported to callers that wait for the next write or for the end.
     this.ended.catch(() => undefined);
   }
 
@@ -45,7 +47,7 @@ class Writer {
     return this.ended;
   }
 
-  /** Until something was written that began after this call. */
+  /** Waits for a write that began after this call. */
   async next(): Promise<void> {
     const before = this.written;
     await Promise.race([until(() => this.written > before + 1, `writes of ${this.name}`), this.ended]);
@@ -58,13 +60,13 @@ class Writer {
       await this.client.increment(`counter/${number % counters}`);
       this.counted[number % counters] = (this.counted[number % counters] ?? 0) + 1;
       this.written += 1;
-      // So that there are as many writes on a fast machine as can be read in the end.
+      // Throttle, so that a fast machine does not write more than the final check can read.
       await aWhile(10);
     }
   }
 }
 
-/** Each key that a writer was told of is there, written once, and the counters add up. */
+/** Checks that each acknowledged key exists and was written once, and that the counters add up. */
 async function expectEachWriteOnce(
   client: KvorumClient,
   writers: ReadonlyMap<string, Writer>,
@@ -87,9 +89,9 @@ async function expectEachWriteOnce(
   }
 }
 
-test('a cluster grows, every node is replaced, a minority is lost, one moves, and it shrinks', async () => {
+test('a cluster survives growth, replacement of every node, loss of a minority, a move and shrinking', async () => {
   const cluster = await ChangingCluster.begin(12);
-  // All that they are ever told is where the first node was.
+  // The clients are given only the address of the first node.
   const client = await connectTo(cluster.endpoints);
   const writers = new Map<string, Writer>();
   for (const name of ['a', 'b', 'c']) writers.set(name, new Writer(name, await connectTo(cluster.endpoints)));
@@ -126,7 +128,7 @@ test('a cluster grows, every node is replaced, a minority is lost, one moves, an
   await cluster.mustChange('move', 'm3', address);
   await cluster.start('m3', address, ['--address', address]);
   await untilVoters(client, names);
-  // From now on its folder knows.
+  // From here on, the address is stored in its data directory.
   expect(await cluster.end('m3', 'SIGTERM')).toMatchObject({ code: 0 });
   const again = await cluster.start('m3', address, []);
   expect(again.command.stdout()).toContain(`listens on ${address}`);
@@ -149,7 +151,7 @@ test('a cluster grows, every node is replaced, a minority is lost, one moves, an
   await untilGone(cluster.pids);
 });
 
-/** A node has all its certificates from one authority, and asks a cluster that has another one. */
+/** A node whose certificates come from one CA tries to join a cluster that uses another. */
 async function expectOtherAuthorityRefused(cluster: ChangingCluster, address: string): Promise<void> {
   const server = await new TinyServer(0, { ...issued(authorityOf(), 'node/n1'), requestCert: true }).start();
   onEnd(() => server.stop());
@@ -169,14 +171,14 @@ async function expectOtherAuthorityRefused(cluster: ChangingCluster, address: st
     environment,
   });
   expect(code, stderr).not.toBe(0);
-  // Not "no leader answered within": that is said when all the time is over.
+  // The error must not be the generic one for an expired timeout.
   expect(stderr).toContain('no endpoint is a node that this client trusts');
   expect(stderr).toMatch(
     /its CA is not trusted here; certificate: .*node n1, issued by/,
   );
 }
 
-test('what cannot be is refused with words that say what to do, and disturbs nothing', async () => {
+test('an invalid change is rejected with advice and has no effect', async () => {
   const cluster = await ChangingCluster.begin(8);
   const other = await ChangingCluster.begin(1);
   const client = await connectTo(cluster.endpoints);
@@ -214,17 +216,17 @@ test('what cannot be is refused with words that say what to do, and disturbs not
     ...cases.map(async ([folder, words, flags]) => expect(await refused(folder, flags)).toContain(words)),
     expectOtherAuthorityRefused(cluster, isFree),
   ]);
-  // It would be a member that nobody can talk to.
+  // No other member could connect to this node.
   const plain = await refused('plain', join('n4', isFree), { KVORUM_CA: 'ca.crt' });
   expect(plain).toContain('give it a cluster file with `name` and `tls`');
-  // Nobody would answer.
+  // No node would respond.
   const file = cluster.folderOf('secure.json');
   writeFileSync(file, JSON.stringify({ name: 'shop', tls: {}, members: [{ id: 'n4', address: isFree }] }));
   const unproved = await refused('unproved', join('n4', isFree, ['--cluster', file]));
   expect(unproved).toContain('also give a user certificate (KVORUM_CA');
   expect((await other.change('remove', 'n1')).stderr).toContain('add another one first');
 
-  // What was refused is done right on the same folder, as the words advise.
+  // Following the advice in the error succeeds in the same directory.
   await cluster.start('name', isFree, join('n4', isFree, ['--learner']));
   cluster.seats.get('name')?.command.child.kill('SIGSTOP');
   const lags = async (): Promise<boolean> => {

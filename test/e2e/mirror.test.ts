@@ -1,5 +1,5 @@
-// A mirror as a real process between two clusters: the commands of docs/operations.md up to the switch-over,
-// and one that is killed with `kill -9` again and again while others write.
+// A mirror process between two clusters: the commands of docs/operations.md up to the switch-over, and a
+// mirror that is repeatedly killed with SIGKILL under write load.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -61,7 +61,7 @@ test('the commands of docs/operations.md mirror a cluster and switch over', asyn
   expect([mistaken.code, mistaken.stderr]).toEqual([4, expect.stringContaining('--overwrite') as string]);
 });
 
-test('one that is killed while others write goes on where it was, by the names of the clusters', async () => {
+test('a mirror killed under write load resumes from its position, with clusters given by name', async () => {
   const folder = temporaryFolder();
   mkdirSync(join(folder, 'kvorum'));
   const clusters = {

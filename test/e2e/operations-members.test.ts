@@ -1,5 +1,5 @@
-// The part of the page on operations about members as an operator follows it: its commands, one after the
-// other, against a cluster of the three nodes that it begins with.
+// Runs the membership commands of docs/operations.md in order, against the three-node cluster that the page
+// assumes.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ const section = /^## Members come and go$([^]*?)^## /m.exec(page)?.[1] ?? '';
 
 afterAll(endAll);
 
-test('the commands of docs/operations.md replace, grow, shrink, move and start again', async () => {
+test('the commands of docs/operations.md replace, grow, shrink, move and restart', async () => {
   const folder = temporaryFolder();
   const names = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n2b'];
   const ports = await freePorts(names.length);
@@ -42,7 +42,7 @@ test('the commands of docs/operations.md replace, grow, shrink, move and start a
   }
   const client = await connectTo(endpoints);
   await client.put('before', 'all');
-  /** What the page has told of before the command, and what it promises after it. */
+  /** The precondition that the page describes for each command, and the result that it promises. */
   const around: Record<string, { before?: () => Promise<unknown>; after?: () => Promise<unknown> }> = {
     'start n4': {
       before: () => end('n3', 'SIGKILL'),

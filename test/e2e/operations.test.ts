@@ -1,5 +1,5 @@
-// The page on running a cluster as an operator follows it: the commands of its tasks, one after the other, in
-// a folder of his own. And what an export brings back, under each condition.
+// Runs the commands of docs/operations.md in order in a temporary directory, and checks the import of an
+// export under each condition.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -40,7 +40,7 @@ describe('an export', () => {
   const cwd = temporaryFolder();
   const read = async (key: string): Promise<string | undefined> => (await shared.client.get(key))?.text();
 
-  test('brings back text and bytes, and what it has brought already it leaves alone', async () => {
+  test('restores text and bytes, and skips keys that were already imported', async () => {
     const { client } = shared;
     const odd = new Uint8Array([0, 255, 10, 34]);
     await client.batch([
@@ -67,7 +67,7 @@ describe('an export', () => {
     expect((await kvorum(['export', '--prefix', 'x/e', '--json'])).stdout).toContain('"key":"x/empty"');
   });
 
-  test('is written only where its condition holds', async () => {
+  test('is imported only for keys where the condition holds', async () => {
     const { client } = shared;
     await client.batch(['a', 'b', 'c'].map((key) => ({ put: `c/${key}`, value: '1' })));
     await kvorum(['export', '--prefix', 'c/', 'c.ndjson'], { cwd });
@@ -94,13 +94,13 @@ describe('an export', () => {
     expect([await read('c/b'), await read('c/c')]).toEqual(['by somebody else', '2']);
   });
 
-  test('with a mistake in it is refused as a whole, with line and column', async () => {
+  test('with an error is rejected entirely, with line and column', async () => {
     const lines = [...Array.from({ length: 600 }, (_, i) => `{"key":"m/${i}","value":"1"}`), '{"key":"m/x"'];
     writeFileSync(join(cwd, 'm.ndjson'), lines.join('\n'));
     const { code, stderr } = await kvorum(['import', 'm.ndjson'], { cwd });
     expect([code, stderr]).toEqual([2, expect.stringContaining('m.ndjson, line 601, column 13') as string]);
     expect(await shared.client.count({ prefix: 'm/' })).toBe(0);
-    // What comes by a pipe is written as far as it is right, and goes on from there.
+    // Piped input is imported up to the first error, and the import can resume from there.
     const piped = await kvorum(['import', '-'], { input: lines.join('\n') });
     expect([piped.code, piped.stderr]).toEqual([
       2,
@@ -112,7 +112,7 @@ describe('an export', () => {
   });
 });
 
-test('the commands of docs/operations.md do what they say', async () => {
+test('the commands of docs/operations.md work as documented', async () => {
   const cwd = temporaryFolder();
   await shared.client.put('users/42', 'Ada');
   for (const heading of ['Make a backup', 'Check a backup', 'Export and import']) {
@@ -126,7 +126,7 @@ test('the commands of docs/operations.md do what they say', async () => {
   expect((await kvorum(['import', '-'], { input: lines })).stdout).toContain('wrote 1 key, 1 had');
 
   await shared.cluster.stopAll();
-  // Where the page has the folders of its nodes.
+  // Substitutes the test's data directories for those on the page.
   const placed = (part: string): string =>
     shared.cluster.nodes.find(({ id }) => part === `/var/lib/kvorum/${id}`)?.dataDirectory ?? part;
   let last = '';

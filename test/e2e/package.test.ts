@@ -1,5 +1,5 @@
-// The package as users get it: what `npm pack` makes of the build, looked at as a file, as types, and
-// unpacked into an empty project that has only what the package declares to need.
+// Checks the output of `npm pack`: its contents, its types, and its behaviour in an empty project that has
+// only the declared dependencies.
 
 import { execFile } from 'node:child_process';
 import {
@@ -38,7 +38,7 @@ interface Lock {
 const readJson = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'));
 const manifest = readJson(join(root, 'package.json')) as Manifest;
 
-/** Those that the README leads to. */
+/** The README determines which pages must be in the package. */
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
 const pages = [...new Set([...readme.matchAll(/\]\((docs\/[\w-]+\.md)\)/g)].map(([, path]) => path ?? ''))];
 
@@ -48,13 +48,13 @@ const installed = join(folder, 'node_modules', 'kvorum');
 let tarball: Uint8Array<ArrayBuffer>;
 
 beforeAll(async () => {
-  // The build is made before the tests; to make it again here would change it under those that run beside.
+  // Skip the build script: rebuilding would change `dist` under tests that run concurrently.
   await run('npm', ['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: root });
   tarball = new Uint8Array(readFileSync(tarballPath));
   mkdirSync(installed, { recursive: true });
   await run('tar', ['xzf', tarballPath, '--strip-components=1', '-C', installed]);
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }\n');
-  // As npm installs it where optional dependencies are left out. Every version is that of the lock file.
+  // Install as npm does without optional dependencies, using the versions in the lock file.
   const { packages } = readJson(join(root, 'package-lock.json')) as Lock;
   for (const [path, { dev, optional }] of Object.entries(packages)) {
     if (!/^node_modules\/(@[^/]+\/)?[^/]+$/.test(path) || dev === true || optional === true) continue;
@@ -65,14 +65,14 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Every file below the folder of the package. */
+/** Every file in the package directory, recursively. */
 function filesOf(path: string): string[] {
   return readdirSync(path, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name));
 }
 
-/** What a file imports, dynamic imports and types too. */
+/** The imports of a file, including dynamic and type imports. */
 function importsOf(path: string): string[] {
   return ts
     .preProcessFile(readFileSync(path, 'utf8'), true, true)
@@ -106,7 +106,7 @@ async function runInProject(code: string): Promise<string> {
 }
 
 describe('the packed file', () => {
-  test('holds the build, the command and nothing that is not of use', () => {
+  test('contains the build and the command, and no unnecessary files', () => {
     const files = filesOf(installed).map((path) => relative(installed, path));
     expect(files).toEqual(expect.arrayContaining(['bin/kvorum.js', 'README.md', 'LICENSE', 'package.json']));
     expect(files.filter((path) => !/^dist\/.*(\.js|\.d\.ts)$/.test(path)).sort()).toEqual([
@@ -123,13 +123,13 @@ describe('the packed file', () => {
     expect(withMap).toEqual([]);
   });
 
-  test('has nothing for publint to find', async () => {
+  test('passes publint', async () => {
     const { messages } = await publint({ pack: { tarball: tarball.buffer }, strict: true });
     const found = messages.map((message) => formatMessage(message, manifest) ?? message.code);
     expect(found).toEqual([]);
   });
 
-  test('has types that modules find as they are', async () => {
+  test('has types that resolve without extra configuration', async () => {
     const result = await checkPackage(createPackageFromTarballData(tarball));
     if (!result.types) throw new Error('the package has no types');
     const analyzed = Object.keys(result.entrypoints);
@@ -142,14 +142,14 @@ describe('the packed file', () => {
   });
 });
 
-test('the page about toolchains has a row for each project that is run', () => {
+test('docs/toolchains.md has a row for each tested project', () => {
   const page = readFileSync(join(root, 'docs/toolchains.md'), 'utf8');
   const rows = [...page.matchAll(/^\| (.+?) \| /gm)].map((match) => match[1]);
   expect(rows).toEqual(['toolchain', ...projects.map(({ name }) => name)]);
 });
 
 describe('an installed package', () => {
-  test('imports only what it declares to need', () => {
+  test('imports only declared dependencies', () => {
     const names = new Set(
       filesOf(join(installed, 'dist'))
         .filter((path) => path.endsWith('.js'))
@@ -160,7 +160,7 @@ describe('an installed package', () => {
     expect([...names].sort()).toEqual(Object.keys(manifest.dependencies).sort());
   });
 
-  test('loads for a client nothing that only a node needs', () => {
+  test('loads no server-only dependency for a client', () => {
     expect(packagesLoadedBy('.')).toEqual(['msgpackr', 'ws']);
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./server')).toEqual(['level', 'msgpackr', 'pino', 'prom-client', 'ws', 'zod']);
@@ -192,7 +192,7 @@ describe('an installed package', () => {
     expect(loaded.filter((path) => !allowed.test(path))).toEqual([]);
   });
 
-  test('runs with nothing else, and with no native code but that of LevelDB', async () => {
+  test('runs with only its dependencies, and with no native code except LevelDB', async () => {
     const loaded = `process.report.getReport().sharedObjects.filter((path) => path.endsWith('.node'))`;
     const client = await runInProject(`
       import { connect, KvorumError } from 'kvorum';

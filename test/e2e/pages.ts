@@ -1,4 +1,4 @@
-// The examples of pages for users: taken from the page as they stand, and compiled as a user would.
+// Extracts the examples from documentation pages verbatim, and compiles them as a user would.
 
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -6,13 +6,13 @@ import ts from 'typescript';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** The blocks of a page that are marked with a language. */
+/** The fenced code blocks of a page in the given language. */
 export function blocksOf(page: string, language: string): string[] {
   const pattern = new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\`$`, 'gm');
   return [...page.matchAll(pattern)].map((match) => match[1] ?? '');
 }
 
-/** What the compiler says of programs that use the package, with the settings that the README names. */
+/** The compiler errors of programs that use the package, under the settings given in the README. */
 export function problemsOf(examples: readonly string[]): string[] {
   const options: ts.CompilerOptions = {
     strict: true,
@@ -20,7 +20,7 @@ export function problemsOf(examples: readonly string[]): string[] {
     module: ts.ModuleKind.NodeNext,
     types: ['node'],
     noEmit: true,
-    // Declarations of the package are checked too: a user's compiler may look into them.
+    // Check the package's declarations too, since a user's compiler may do so.
     skipLibCheck: false,
   };
   const sources = new Map(

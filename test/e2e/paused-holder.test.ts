@@ -1,6 +1,5 @@
-// A process that holds a lock and is suspended for longer than that lasts, as by a debugger, a virtual
-// machine that is moved, or a machine that is short of memory: another one gets the lock, and what the first
-// one writes when it wakes up, believing that nothing has happened, has no effect.
+// A lock holder is suspended for longer than its TTL, as by a debugger, a VM migration or swapping. Another
+// process acquires the lock, and the first holder's writes after it resumes have no effect.
 
 import { afterEach, expect, test } from 'vitest';
 import { aWhile, patienceMs, until } from '../waiting.js';
@@ -49,13 +48,13 @@ async function startFirst(
       return (await running.client.get(key)) === undefined ? hasFailed && 'failed' : 'written';
     }, 'a write of the first holder');
     if (outcome === 'written') return holder;
-    // Anything but a late cluster is a bug, and would repeat for ever.
+    // Any cause other than a slow cluster is a bug, and would make this loop endless.
     expect(holder.stdout() + holder.stderr()).toMatch(/refused|UNAVAILABLE|TIMEOUT/);
     holder.child.kill('SIGKILL');
   }
 }
 
-/** Gives the first holder, which was stopped and has woken up. `flags`: of its Node. */
+/** Returns the first holder after it was stopped and resumed. `flags` are its Node options. */
 async function overtake(
   running: TestCluster,
   key: string,
@@ -87,16 +86,16 @@ async function overtake(
   return first;
 }
 
-test('a holder that was suspended for three times its time writes nothing more', async () => {
+test('a holder suspended for three times its TTL cannot write any more', async () => {
   const running = await startCluster();
-  // Side by side, as both take so long.
+  // Run both concurrently, because each is slow.
   const [stopped, withClock] = await Promise.all([
     overtake(running, 'stopped', []),
     overtake(running, 'with its clock', ['--import', suspendedClock]),
   ]);
-  // It knew of its loss by its own clock, before the cluster told it.
+  // The holder detected the loss by its own clock, before the cluster reported it.
   expect(stopped.stdout()).toMatch(/^held \d+\naborted: .* could not be kept in time: .*\nrefused\n$/);
-  // None of its alarms is due when it wakes up: the wall clock tells it at the next one.
+  // No timer is due when it resumes. It detects the loss by the wall clock when the next timer fires.
   await untilSays(withClock, /time was left out/);
   expect(withClock.stdout()).toMatch('could not be kept in time');
 });

@@ -1,5 +1,5 @@
-// Real nodes as processes for the end-to-end tests: a folder and ports of their own, ended by pid whatever
-// happens. Runs the built package in dist, as a user does: `npm test` builds it first.
+// Starts real node processes for end-to-end tests. Each gets its own directory and ports, and is always
+// killed by pid at the end. Runs the built package in dist, so the build must come first.
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -18,10 +18,10 @@ import { InVain, patienceMs, until } from '../waiting.js';
 
 export const commandPath = fileURLToPath(new URL('../../bin/kvorum.js', import.meta.url));
 
-/** What tests started and must end, newest first. */
+/** Cleanup functions for everything that tests started, newest first. */
 const cleanups: (() => unknown)[] = [];
 
-/** Ends everything the tests of a file started. For `afterEach` or `afterAll`. */
+/** Cleans up everything that the tests of a file started. Call it from `afterEach` or `afterAll`. */
 export async function endAll(): Promise<void> {
   while (cleanups.length > 0) await cleanups.pop()?.();
 }
@@ -30,7 +30,7 @@ export function onEnd(cleanup: () => unknown): void {
   cleanups.push(cleanup);
 }
 
-/** An empty folder that is removed in the end. */
+/** Creates an empty directory that is removed at cleanup. */
 export function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
   onEnd(() => rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 }));
@@ -40,14 +40,14 @@ export function temporaryFolder(): string {
 export interface TestCluster {
   readonly cluster: LocalCluster;
   readonly client: KvorumClient;
-  /** By which a command finds it. */
+  /** The environment variables that point a command at this cluster. */
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** Settings for a test that needs one leader throughout, however long a busy machine holds it up. */
+/** Settings for a test that needs the same leader throughout, even if the machine stalls. */
 export const steadyLeader = { raft: { electionTimeoutMsMin: 20_000, electionTimeoutMsMax: 30_000 } };
 
-/** A cluster of three that serves. */
+/** Starts a three-node cluster and waits until it serves. */
 export async function startCluster(config: Record<string, unknown> = {}): Promise<TestCluster> {
   const cluster = new LocalCluster({
     directory: temporaryFolder(),
@@ -62,12 +62,12 @@ export async function startCluster(config: Record<string, unknown> = {}): Promis
   return { cluster, client, environment: { KVORUM_ENDPOINTS: cluster.endpoints.join(',') } };
 }
 
-/** Until every node runs and has what the leader had committed; returns the leader of that moment. */
+/** Waits until every node is running and has reached the leader's commit index. Returns that leader. */
 export function untilWhole(cluster: LocalCluster, client: KvorumClient): Promise<string> {
   return waitUntilWhole(cluster, client, patienceMs);
 }
 
-/** A client that is closed in the end. Its calls have all the patience there is. */
+/** Connects a client that is closed at cleanup. Its calls use the standard test timeout. */
 export async function connectTo(
   endpoints: readonly string[],
   tls?: ConnectOptions['tls'],
@@ -77,7 +77,7 @@ export async function connectTo(
   return client;
 }
 
-/** The status once all nodes are reachable and report the hash of the same index. */
+/** Returns the status once all nodes are reachable and report a state hash for the same index. */
 export function agreedStatus(client: KvorumClient): Promise<ClusterStatus> {
   let last: ClusterStatus | undefined;
   const look = async (): Promise<ClusterStatus | undefined> => {
@@ -88,7 +88,7 @@ export function agreedStatus(client: KvorumClient): Promise<ClusterStatus> {
   return until(look, 'all nodes to report the state hash of one index', () => last);
 }
 
-/** The id of the node that leads now. */
+/** The id of the current leader. */
 export function currentLeader(client: KvorumClient): Promise<string> {
   return until(async () => {
     const { nodes } = await client.status();
@@ -116,13 +116,15 @@ export interface CommandOptions {
   readonly keepsInput?: boolean;
   readonly environment?: Readonly<Record<string, string>>;
   readonly cwd?: string;
-  /** In a process group of its own, as a shell starts it: `pressCtrlC` reaches it and its children. */
+  /**
+   * Start in a new process group, as a shell does, so that `pressCtrlC` reaches the command and its children.
+   */
   readonly ownGroup?: boolean;
 }
 
 /**
- * Starts `kvorum …`; it is killed in the end if it still runs. Unless a flag says otherwise its requests have
- * all the patience there is.
+ * Starts `kvorum …`, and kills it at cleanup if it is still running. Its requests use the standard test
+ * timeout unless a flag overrides it.
  */
 export function startCommand(parts: readonly string[], options: CommandOptions = {}): RunningCommand {
   return startProgram(process.execPath, [commandPath, ...parts], options);
@@ -152,7 +154,7 @@ export function startProgram(
   return { child, result, stdout: () => stdout, stderr: () => stderr };
 }
 
-/** Until a command has written what `pattern` is about; fails when it ends before. */
+/** Waits until the command's output matches `pattern`. Fails if the command exits first. */
 export async function untilSays(command: RunningCommand, pattern: RegExp): Promise<void> {
   const said = (): string => command.stdout() + command.stderr();
   const look = (): boolean => {
@@ -164,18 +166,18 @@ export async function untilSays(command: RunningCommand, pattern: RegExp): Promi
   await until(look, `a command to say ${pattern}`, said);
 }
 
-/** Until none of these processes runs any more. */
+/** Waits until all of these processes have exited. */
 export async function untilGone(pids: readonly number[]): Promise<void> {
   const left = (): number[] => pids.filter(processRuns);
   await until(() => left().length === 0, 'the end of processes', left);
 }
 
-/** What a terminal does at Ctrl-C: SIGINT to all processes of the group, not only to the first. */
+/** Sends SIGINT to the whole process group, as a terminal does on Ctrl-C. */
 export function pressCtrlC({ child }: RunningCommand): void {
   if (child.pid !== undefined) process.kill(-child.pid, 'SIGINT');
 }
 
-/** Runs `kvorum …` to its end. */
+/** Runs `kvorum …` to completion. */
 export function runCommand(parts: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   return startCommand(parts, options).result;
 }
@@ -184,8 +186,8 @@ export function runCommand(parts: readonly string[], options: CommandOptions = {
 const lateCodes: readonly (number | null)[] = [5, 6];
 
 /**
- * Runs a command that tells how things are at the moment, such as `status`, until it ends with 0 and
- * `isWhole` holds for it: what is late on a busy machine counts as not there.
+ * Repeats a point-in-time command, such as `status`, until it exits with 0 and `isWhole` holds. On a busy
+ * machine, a slow node can appear to be absent.
  */
 export function runUntil(
   parts: readonly string[],
@@ -202,8 +204,8 @@ export function runUntil(
 }
 
 /**
- * Runs a command that is to fail at its short time limit, again as long as that was over before a node had
- * answered at all: on a busy machine it says that, and not what it would have heard.
+ * Runs a command that is expected to fail at its short timeout. Repeats it if the timeout expired before any
+ * node responded, which produces a different error on a busy machine.
  */
 export function runUntilHeard(
   parts: readonly string[],
@@ -216,9 +218,7 @@ export function runUntilHeard(
   return until(look, `an answer to kvorum ${parts.join(' ')}`);
 }
 
-/**
- * Whether a process with this id runs. One that has ended and waits to be collected by its parent does not.
- */
+/** Whether the process is running. A zombie is not. */
 export function processRuns(pid: number): boolean {
   try {
     process.kill(pid, 0);

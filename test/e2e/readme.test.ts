@@ -1,4 +1,4 @@
-// What the README tells people to type works, as it stands there.
+// The commands and examples in the README work verbatim.
 
 import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,10 +34,10 @@ describe('README', () => {
     expect(readme.split('\n').length).toBeLessThanOrEqual(300);
   });
 
-  test('its client example runs and prints what it should', async () => {
+  test('its client example runs with the expected output', async () => {
     const [example] = blocks('js');
     const code = withEndpoints(example ?? '', shared.cluster.endpoints);
-    // Inside the package its own name resolves to itself, through the `exports` that users get.
+    // Within the package, its own name resolves through the same `exports` that users get.
     const result = await startProgram(process.execPath, ['--input-type=module', '--eval', code], {
       cwd: root,
     }).result;
@@ -51,15 +51,15 @@ describe('README', () => {
     expect(result.code).toBe(0);
   });
 
-  test('its example and that of tests compile', () => {
+  test('its client example and its testing example compile', () => {
     const examples = [...blocks('js'), ...blocksOf(page('testing'), 'ts')];
     expect(examples).toHaveLength(2);
     expect(problemsOf(examples)).toEqual([]);
   });
 
-  test('what it says to pack is a package that works where it is installed', async () => {
+  test('its packing instructions produce a package that works when installed', async () => {
     const folder = temporaryFolder();
-    // Without the scripts: these tests run on what is built.
+    // Skip the scripts, because these tests run on the existing build.
     const words = ['pack', '--ignore-scripts', '--pack-destination', folder];
     const packed = await startProgram('npm', words, { cwd: root }).result;
     expect(packed.code, packed.stderr).toBe(0);
@@ -100,7 +100,7 @@ describe('README', () => {
     );
   });
 
-  test('the example of orders and stock goes wrong in steps, and adds up at once', async () => {
+  test('the orders example is inconsistent with separate steps, and consistent with a transaction', async () => {
     const { stdout, code } = await startProgram(process.execPath, ['examples/orders/orders.js'], {
       cwd: root,
     }).result;
@@ -110,7 +110,7 @@ describe('README', () => {
     );
   });
 
-  test('the example of users goes wrong where services tell each other, and in no other way', async () => {
+  test('the users example loses updates only when services notify each other directly', async () => {
     const { stdout, code } = await startProgram(process.execPath, ['examples/users/users.js'], { cwd: root })
       .result;
     expect(code).toBe(0);
@@ -132,7 +132,7 @@ describe('README', () => {
     }
   });
 
-  test('the start of a node runs, in a folder of its own', async () => {
+  test('its command to start a node runs in a fresh directory', async () => {
     const lines = blocksOf(page('operations'), 'sh').join('').split('\n');
     const line = lines.find((candidate) => candidate.startsWith('node bin/kvorum.js start')) ?? '';
     const example = readFileSync(join(root, 'cluster.example.json'), 'utf8');
@@ -143,12 +143,12 @@ describe('README', () => {
       .replace('cluster.example.json', shared.cluster.clusterFile);
     const words = parts.split(' ').slice(1);
     expect(words).toContain('--data-dir');
-    // The shared cluster has that address: all that stands in the way is the port.
+    // The shared cluster uses that address, so the only error is the port being in use.
     const { stderr } = await startProgram(process.execPath, words, { cwd: root }).result;
     expect(stderr).toMatch(/in use/);
   });
 
-  test('its first lines are the scripts of the package', async () => {
+  test('its first commands are scripts of the package', async () => {
     expect(commandLines).toContain('npm ci && npm start');
     expect(commandLines).toContain('npm ci && npm test');
     const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {

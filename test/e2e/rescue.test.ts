@@ -1,5 +1,5 @@
-// What is left when all nodes are gone for good but their disks: the backup of each folder, up to the last
-// entry of its log, and which of them is the best. Nothing that was acknowledged is missing in that one.
+// Offline backups when only the disks of a cluster remain. Each directory is saved up to its last log entry,
+// and the backups are ranked. The best one contains every acknowledged write.
 
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ import {
 
 afterAll(endAll);
 
-/** Of every file of a folder but those of its lock, which each process writes. */
+/** Hashes every file in a directory except the lock files, which each process writes. */
 function hashesOf(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && !entry.parentPath.endsWith('lock'))
@@ -29,7 +29,7 @@ function hashesOf(folder: string): string[] {
     .map((path) => `${path} ${createHash('sha256').update(readFileSync(path)).digest('hex')}`);
 }
 
-test('the folders of a cluster that is gone are saved whole, unchanged, and ranked', async () => {
+test('the directories of a lost cluster are saved completely, left unchanged, and ranked', async () => {
   const { cluster, client } = await startCluster(steadyLeader);
   const cwd = temporaryFolder();
   const running = await runCommand(['backup', 'save', '--data-dir', cluster.nodes[0]?.dataDirectory ?? ''], {
@@ -53,13 +53,13 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   };
   const writing = Array.from({ length: 40 }, (_, writer) => write(writer));
   await until(() => acknowledged.size > 2_000, 'some writes');
-  // What the leader appends from now on, nobody else gets.
+  // From here on, no follower receives what the leader appends.
   const followers = cluster.nodes.map(({ id }) => id).filter((id) => id !== leader);
   for (const id of followers) cluster.signal(id, 'SIGSTOP');
   const logBytes = async (): Promise<number | undefined> =>
     (await client.status({ timeoutMs: 500 })).nodes.find(({ id }) => id === leader)?.logBytes;
   const stoppedAtBytes = await until(logBytes, "the length of the leader's log");
-  // All that the others write may be on its way to the followers already.
+  // Entries from the other writers may already be in flight to the followers.
   void client.put('alone', Buffer.alloc(100_000)).catch(() => undefined);
   await until(async () => ((await logBytes()) ?? 0) > stoppedAtBytes + 100_000, 'the leader to append it');
   const before = acknowledged.size;
@@ -78,7 +78,7 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   expect(acknowledged.size).toBeGreaterThanOrEqual(before);
 
   for (const { id, dataDirectory } of cluster.nodes) {
-    // What a run that was killed has left goes.
+    // A partial file left by a killed run is removed.
     writeFileSync(join(cwd, `${id}.backup.partial`), 'half');
     const untouched = hashesOf(dataDirectory);
     const saved = await runCommand(['backup', 'save', `${id}.backup`, '--data-dir', dataDirectory], { cwd });
@@ -91,7 +91,7 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   const names = cluster.nodes.map(({ id }) => `${id}.backup`);
   expect(readdirSync(cwd).sort()).toEqual(names);
 
-  // All at once and without names, they are not in each other's way; nor is one whose reader is gone.
+  // Concurrent saves with default names do not collide, even if the reader of one has closed its pipe.
   const [together, temporary] = [temporaryFolder(), temporaryFolder()];
   const saves = cluster.nodes.map(({ dataDirectory }) => ['backup', 'save', '--data-dir', dataDirectory]);
   const results = await Promise.all(saves.map((parts) => runCommand(parts, { cwd: together })));
@@ -102,7 +102,7 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   unread.child.stdout?.destroy();
   expect([(await unread.result).code, readdirSync(temporary)]).toEqual([1, []]);
 
-  // The folder is looked at before a file is read, which may be large.
+  // The directory is checked before the backup file, which may be large, is read.
   const [file, first] = [join(temporary, 'cluster.json'), cluster.nodes[0]?.dataDirectory ?? ''];
   writeFileSync(file, JSON.stringify({ members: [{ id: 'n1', address: '127.0.0.1:1' }] }));
   const over = await runCommand(['start', '--cluster', file, '--data-dir', first, '--restore', file]);
@@ -117,7 +117,7 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
     .split('\n')
     .map((line) => JSON.parse(line) as BackupHeader & { readonly file: string });
   expect(best).toMatchObject({ file: `${leader}.backup`, source: 'folder' });
-  // Its last entries were never committed, and are in it all the same.
+  // The backup includes its last entries even though they were never committed.
   expect(best?.index).toBeGreaterThan(best?.commitIndex ?? 0);
   for (const other of others) expect(other.index).toBeLessThan(best?.index ?? 0);
   const keys = new Set(
@@ -126,7 +126,7 @@ test('the folders of a cluster that is gone are saved whole, unchanged, and rank
   expect([...acknowledged].filter((key) => !keys.has(key))).toEqual([]);
 });
 
-test('a folder that holds no member is refused, and stays as it is', async () => {
+test('a directory without member data is rejected and left unchanged', async () => {
   const cwd = temporaryFolder();
   for (const folder of ['.', 'none']) {
     const { code, stderr } = await runCommand(['backup', 'save', '--data-dir', folder], { cwd });

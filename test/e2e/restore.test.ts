@@ -1,5 +1,5 @@
-// Everything is lost, and comes back: a backup that was made under load, three empty nodes, and the commands
-// of docs/operations.md. Clients that were connected before hear of it and go on.
+// Restores a lost cluster onto three empty nodes from a backup taken under load, using the commands of
+// docs/operations.md. Existing clients are notified and continue.
 
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -34,12 +34,12 @@ function startsOnPage(place: (part: string) => string): string[][] {
   return lines.map((line) => line.split(' ').slice(2).map(place));
 }
 
-/** Saves while four callers write. The keys that they wrote through the backup's revision, sorted. */
+/** Saves a backup while four callers write. Returns the sorted keys written up to the backup's revision. */
 async function saveUnderLoad(client: Kvorum, options: CommandOptions): Promise<string[]> {
   const written = new Map<string, number>();
   let through = Infinity;
   const writing = [1, 2, 3, 4].map(async (writer) => {
-    // Each goes on until it has written something that will be lost.
+    // Each caller continues until it has made a write that the backup does not contain.
     for (let at = 0, revision = 0; revision <= through; at++) {
       const key = `load/${writer}/${at}`;
       ({ revision } = await client.put(key, 'value'));
@@ -54,7 +54,7 @@ async function saveUnderLoad(client: Kvorum, options: CommandOptions): Promise<s
   return [...written].flatMap(([key, revision]) => (revision <= through ? key : [])).sort();
 }
 
-/** Ctrl-C in the middle of a backup that never ends. */
+/** Presses Ctrl-C while a node is restoring from an endless backup stream. */
 async function interrupt(start: readonly string[], cwd: string): Promise<void> {
   execFileSync('mkfifo', ['endless.backup'], { cwd });
   const { child, result } = startCommand([...start, 'endless.backup'], { cwd });
@@ -65,7 +65,7 @@ async function interrupt(start: readonly string[], cwd: string): Promise<void> {
     return pipe.writeFile(Buffer.concat(frames.flat()));
   };
   await pipe.writeFile(encoder.begin(header));
-  // More than a pipe holds: the restore has begun.
+  // This is more than a pipe buffers, so the restore has begun.
   await more();
   child.kill('SIGINT');
   await until(
@@ -80,7 +80,7 @@ async function interrupt(start: readonly string[], cwd: string): Promise<void> {
   expect([code, stderr]).toEqual([0, expect.stringContaining('the restore was interrupted') as string]);
 }
 
-test('a cluster whose machines are all gone begins again with its backup', async () => {
+test('a cluster that lost all its machines is restored from a backup', async () => {
   const { cluster, client, environment } = await startCluster();
   const cwd = temporaryFolder();
   for (let i = 0; i < 50; i++) await client.put(`kept/${i}`, String(i));
@@ -92,7 +92,7 @@ test('a cluster whose machines are all gone begins again with its backup', async
   await client.put('lost', '1');
   for (const { id } of cluster.nodes) await cluster.kill(id);
   for (const { dataDirectory } of cluster.nodes) rmSync(dataDirectory, { recursive: true });
-  // Asked while nobody is there; what became of it nobody will ever know.
+  // This write is issued while no node is running, so its outcome stays unknown.
   const waiting = client.put('waiting', '1', { timeoutMs: 600_000 }).catch((error: unknown) => error);
 
   const place = (part: string): string => {
@@ -128,7 +128,7 @@ test('a cluster whose machines are all gone begins again with its backup', async
   watch.child.kill('SIGINT');
   expect((await watch.result).stdout.split('restored')[1]?.match(/load\/\S+/g)).toEqual(loaded);
   const members = (): ReturnType<typeof client.members.list> => client.members.list({ timeoutMs: 30_000 });
-  // Whoever comes late meets one that was taken in before, and knows nothing of it.
+  // The last node then contacts a member that joined earlier and does not know it.
   await until(async () => (await members()).length === 2, 'the second one to be a member');
   nodes.push(startCommand(last, { cwd }));
   const isWhole = async (): Promise<boolean> => {
@@ -136,7 +136,7 @@ test('a cluster whose machines are all gone begins again with its backup', async
     return all.length === 3 && all.every(({ role }) => role === 'voter');
   };
   await until(() => isWhole().catch(() => false), 'all three to vote');
-  // The leader lists them as soon as the entry is in its log; clients are told when it is applied.
+  // The leader lists members once the entry is in its log, but clients are notified only when it is applied.
   const agreed = await until(async () => {
     const status = await agreedStatus(client);
     return status.nodes.length > 1 ? status : undefined;

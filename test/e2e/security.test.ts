@@ -1,5 +1,4 @@
-// The page on security as a new operator follows it, in an empty folder: its cluster file and its commands,
-// one after the other.
+// Follows docs/security.md in an empty directory: its cluster file, then its commands in order.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

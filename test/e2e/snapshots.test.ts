@@ -1,6 +1,5 @@
-// Real processes whose log does not reach back: members that were away get a snapshot, also when the sending
-// is broken off on either side, and members whose disk was damaged come back by themselves with the others'
-// data.
+// Snapshots between real processes. A member that fell behind the truncated log receives a snapshot, even if
+// either side interrupts the transfer. A member with a corrupt disk repairs itself from its peers.
 
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,16 +16,13 @@ import {
 
 afterEach(endAll);
 
-/** A log that is truncated all the time, and chunks so small that a snapshot takes many of them. */
+/** Truncate the log constantly, and use small chunks so that a snapshot needs many. */
 const shortLog = {
   wal: { segmentBytes: 65_536, quotaBytes: 64 * 1_048_576 },
   snapshot: { logEntriesMax: 40, logBytesMax: 1_048_576, chunkBytes: 8_192 },
 };
 
-/**
- * Writes one after the other in each of a few rows, so that many entries come about. Counts what is
- * acknowledged.
- */
+/** Writes from a few sequential writers, to produce many log entries. Counts the acknowledged writes. */
 async function write({ client }: TestCluster, prefix: string, count: number, bytes = 400): Promise<void> {
   const rows = 4;
   await Promise.all(
@@ -63,7 +59,7 @@ async function followerOf({ client }: TestCluster): Promise<string> {
   return leader === 'n3' ? 'n2' : 'n3';
 }
 
-/** Until a node has made a part of a snapshot durable since its process was started. */
+/** Waits until the node has persisted part of a snapshot since its process started. */
 async function untilReceiving({ cluster }: TestCluster, nodeId: string): Promise<void> {
   const address = cluster.nodes.find((node) => node.id === nodeId)?.address;
   await until(async () => {
@@ -78,8 +74,8 @@ function flip(path: string, offset: number): void {
   writeFileSync(path, bytes);
 }
 
-describe('a member that was away while the log was truncated', () => {
-  test('gets a snapshot and is as the others', async () => {
+describe('a member that was down while the log was truncated', () => {
+  test('receives a snapshot and matches its peers', async () => {
     const shared = await startCluster(shortLog);
     const away = await followerOf(shared);
     await shared.cluster.kill(away);
@@ -88,7 +84,7 @@ describe('a member that was away while the log was truncated', () => {
     await expectWhole(shared, 'k', 1_500);
   });
 
-  test('gets it also while writes go on, and when either side is killed in the middle', async () => {
+  test('receives a snapshot under write load, even if either side is killed during the transfer', async () => {
     const shared = await startCluster(shortLog);
     const { cluster, client } = shared;
     const away = await followerOf(shared);
@@ -108,7 +104,7 @@ describe('a member that was away while the log was truncated', () => {
     await untilReceiving(shared, away);
     const leader = await currentLeader(client);
     await cluster.kill(leader);
-    // The others go on without it.
+    // The other nodes keep serving without it.
     const before = written;
     await until(() => written > before, 'a write');
     cluster.start(leader);
@@ -120,8 +116,8 @@ describe('a member that was away while the log was truncated', () => {
   });
 });
 
-describe('a member with a damaged disk', () => {
-  test('whose log has a flipped bit takes the data from the others', async () => {
+describe('a member with a corrupt disk', () => {
+  test('recovers from its peers after a bit flip in its log', async () => {
     const shared = await startCluster();
     const { cluster } = shared;
     await write(shared, 'k', 300);
@@ -137,7 +133,7 @@ describe('a member with a damaged disk', () => {
     await expectWhole(shared, 'm', 20);
   });
 
-  test('whose store has damaged files takes the data from the others', async () => {
+  test('recovers from its peers after corruption of its store files', async () => {
     const shared = await startCluster(shortLog);
     const { cluster } = shared;
     await write(shared, 'k', 1_500);
@@ -154,7 +150,7 @@ describe('a member with a damaged disk', () => {
     await expectWhole(shared, 'k', 1_500);
   });
 
-  test('and the leader it was: the others elect another, and it comes back', async () => {
+  test('rejoins after the others have replaced it as leader', async () => {
     const shared = await startCluster();
     const { cluster, client } = shared;
     await write(shared, 'k', 300);

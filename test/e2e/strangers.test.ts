@@ -1,5 +1,5 @@
-// A stranger at the peer port of a running cluster, over real sockets: it learns nothing, changes nothing and
-// keeps nobody from writing. It sends the frames of members, with everything in them but a proof.
+// An unauthenticated connection to the peer port of a running cluster learns nothing, changes nothing and
+// blocks no writes. It sends member frames that are valid except for the proof.
 
 import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,8 +25,8 @@ afterEach(endAll);
 const ids = ['n1', 'n2', 'n3'] as const;
 
 /**
- * Sends the messages, one after the other, and gives all that came back once the node has closed. `tls`: he
- * shows the certificate of a user.
+ * Sends the messages in order, and returns everything received until the node closed the connection. With
+ * `tls`, presents a client certificate.
  */
 async function visit(
   address: string,
@@ -54,7 +54,7 @@ async function visit(
   return `${all.toString('latin1')} ${all.toString('hex')}`;
 }
 
-/** What only members may know; the secret first. */
+/** The values that only members may know, starting with the cluster secret. */
 function secretsIn(directory: string): string[] {
   const record = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8')) as {
     secret: string;
@@ -73,7 +73,7 @@ function filesBelow(directory: string): string[] {
 test.each([
   ['learns nothing, changes nothing and disturbs nobody', false],
   ['is not even heard where members have certificates', true],
-])('a stranger at the port of members %s', async (_what, tls) => {
+])('an unauthenticated connection to the peer port %s', async (_what, tls) => {
   let output = '';
   const onLine = (_nodeId: string, line: string): void => void (output += `${line}\n`);
   const cluster = new LocalCluster({
@@ -90,7 +90,7 @@ test.each([
   await untilWhole(cluster, client);
   const nodes = Object.fromEntries(cluster.nodes.map((node) => [node.id, node]));
   const nodeOf = (id: string): LocalNode => nodes[id] ?? expect.unreachable();
-  // Else they may agree on the formation alone, while one has not heard of the leader's term.
+  // Without a write, the nodes may agree on the bootstrap state before one has learned the leader's term.
   await client.put('key', '');
   const before = await agreedStatus(client);
   const term = Math.max(...before.nodes.map((node) => node.term ?? 0));
@@ -112,15 +112,15 @@ test.each([
   }
   await Promise.all(visits);
   expect(told).toHaveLength(10 * ids.length * (forgeries.length + 1));
-  // No frame, and no reason of a close.
+  // The node sent no frame and no close reason.
   if (tls) expect(new Set(told)).toEqual(new Set([' ']));
   for (const words of told) for (const known of secrets) expect(words).not.toContain(known);
   const after = await agreedStatus(client);
   expect(after.nodes.map((node) => node.term)).toEqual(before.nodes.map((node) => node.term));
-  // No entry of his is in the log of one of them.
+  // No forged entry reached the log of any node.
   expect(new Set(after.nodes.map((node) => node.stateHash)).size).toBe(1);
   expect((await client.get('key'))?.text()).toBe('9');
-  // The secret is in the formation record of each member, and nowhere else: no log, store or output has it.
+  // The secret is only in each member's bootstrap record, not in any log, store or output.
   for (const id of ids) {
     for (const path of filesBelow(nodeOf(id).dataDirectory)) {
       const bytes = readFileSync(path);

@@ -1,7 +1,7 @@
-// For `node --import`: the monotonic clock of this process leaves out the time in which the process stood
-// still, as that of a machine that is suspended does. The wall clock goes on. Says so on stderr.
+// For `node --import`: the monotonic clock of this process omits the time during which the process was
+// stopped, as on a suspended machine. The wall clock keeps running. Each omission is reported on stderr.
 
-/** Longer than a busy machine holds a process up. */
+/** Longer than any stall caused by a busy machine. */
 const stoodMsMin = 10_000;
 const realMs = performance.now.bind(performance);
 let [lastMs, leftOutMs] = [realMs(), 0];

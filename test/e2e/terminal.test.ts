@@ -1,4 +1,4 @@
-// Commands in front of a terminal, and signals: those of the keyboard, and those that end a container.
+// Commands on a terminal, and signals from the keyboard or a container runtime.
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -22,7 +22,7 @@ import {
   type RunningCommand,
 } from './processes.js';
 
-/** Leads, but answers nothing: commands wait. */
+/** A leader that never responds, so commands block. */
 let mute: TinyServer;
 
 beforeAll(async () => {
@@ -33,7 +33,7 @@ beforeAll(async () => {
 
 afterAll(endAll);
 
-/** As shells count: 128 and the number of the signal. */
+/** The exit status as a shell reports it: 128 plus the signal number. */
 function codeOf({ code, signal }: CommandResult): number | null {
   return signal === null ? code : 128 + constants.signals[signal];
 }
@@ -55,7 +55,7 @@ function startLineOnTerminal(
 }
 
 describe.runIf(hasTerminals)('on a terminal', () => {
-  test('a value is its text, without control sequences, and ends with a newline', async () => {
+  test('a value is printed as text without control sequences, and ends with a newline', async () => {
     const server = await new TinyServer().start();
     onEnd(() => server.stop());
     const get = async (value: Uint8Array): Promise<string> => {
@@ -69,13 +69,13 @@ describe.runIf(hasTerminals)('on a terminal', () => {
     expect(await get(Buffer.from('00ff5c0a', 'hex'))).toBe('\\x00\\xff\\\\\\n\n');
   });
 
-  test('dev says who leads after k, when a node is ready again after r, and the table fits', async () => {
+  test('dev reports the new leader after k and the restarted node after r, and its table fits', async () => {
     const [port = 0] = await freePorts(3);
     const flags = ['--data-dir', join(temporaryFolder(), 'data'), '--port', String(port)];
     const dev = startOnTerminal(['dev', ...flags], 70, { keepsInput: true });
     const press = (key: string): unknown => dev.child.stdin?.write(key);
     await untilSays(dev, /3 nodes tolerate one failure[^]*keys: k kill/);
-    // A key looks at the nodes once, and on a busy machine one of them may answer too late for that.
+    // A key press polls the nodes once, and on a busy machine one of them may respond too late.
     const answerTo = (key: string, end: RegExp): Promise<string> => {
       const before = dev.stdout().length;
       press(key);
@@ -95,7 +95,7 @@ describe.runIf(hasTerminals)('on a terminal', () => {
     await untilSays(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d is the leader`));
     const table = await until(async () => {
       const shown = await answerTo('s', /\d of 3 nodes reachable/);
-      // What a node says meanwhile, as of a slow disk, is no line of the table.
+      // A node's log message, such as a slow-disk warning, is not a row of the table.
       return shown.includes('serving: 3 of 3') && !/^n\d: /m.test(shown) && shown.split('\r\n');
     }, 'a status of all three');
     expect(table.filter((line) => /^n\d|^node/.test(line)).length).toBeGreaterThanOrEqual(8);
@@ -106,7 +106,7 @@ describe.runIf(hasTerminals)('on a terminal', () => {
 });
 
 describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
-  test('ends sim, which still says what it found', async () => {
+  test('stops sim, which still reports its results', async () => {
     const parts = [
       'sim',
       '--seeds',
@@ -133,7 +133,7 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
     expect(report.seeds).toBeLessThan(1_000_000);
   });
 
-  test('reaches the command of a lock once, which can ask there too', async () => {
+  test('reaches the command under a lock exactly once, and that command can prompt on the terminal', async () => {
     const { cluster } = await startCluster();
     const code =
       'process.on("SIGINT", () => console.log("told"));' +
@@ -150,12 +150,12 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
     expect(result.stdout.match(/told/g)).toHaveLength(1);
   });
 
-  // No cluster of this version has a level to be raised to, so the question is asked without one.
+  // A cluster of this version has no format level to upgrade to, so the prompt is tested without a cluster.
   test.each([
     ['yes\r', 0, 'answer "yes"'],
     ['\u0004', 0, 'answer ""'],
     ['\u0003', 130, ''],
-  ])('a question takes %j', async (typed, code, words) => {
+  ])('a confirmation prompt handles %j', async (typed, code, words) => {
     const module = new URL('../../dist/cli/terminal/question.js', import.meta.url).href;
     const program = join(temporaryFolder(), 'ask.mjs');
     const lines = [
@@ -173,7 +173,7 @@ describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
   });
 });
 
-describe('a signal ends at once', () => {
+describe('a signal immediately stops', () => {
   const commands: readonly (readonly string[])[] = [
     ...[['get', 'a'], ['put', 'a', 'b'], ['delete', 'a'], ['range'], ['count'], ['status'], ['upgrade']],
     ['bench', '--keys', '1'],
@@ -194,13 +194,13 @@ describe('a signal ends at once', () => {
     expect(codeOf(await command.result)).toBe(130);
   });
 
-  // Where the kernel lets this user make one: a process that is the first of its own system.
+  // Runs the command as PID 1 of a new PID namespace, if the kernel allows this user to create one.
   const asFirst = [['--pid'], ['--user', '--map-root-user', '--pid']]
     .map((flags) => [...flags, '--fork', '--kill-child'])
     .find((flags) => spawnSync('unshare', [...flags, 'true']).status === 0);
 
   test.runIf(asFirst !== undefined).each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
-    'process 1 of a container, for which the kernel does nothing: %s',
+    'PID 1 of a container, which has no default signal handlers: %s',
     async (signal) => {
       const seen = mute.connections;
       const words = [process.execPath, commandPath, 'get', 'a', '--endpoints', mute.endpoint];

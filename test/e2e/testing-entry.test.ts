@@ -1,5 +1,5 @@
-// `kvorum/testing` as a package's user gets it: what importing it loads, that its types are usable, and that
-// a program with a test cluster in it ends by itself.
+// `kvorum/testing` as users import it: what it loads, whether its types are usable, and whether a program
+// that uses a test cluster exits by itself.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -14,9 +14,9 @@ const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as
 const entry = manifest.exports['./testing'];
 
 interface Graph {
-  /** All files that importing a file loads, itself too. */
+  /** All files loaded by importing a file, including that file. */
   readonly files: Set<string>;
-  /** All modules from outside that they import. */
+  /** All external modules that those files import. */
   readonly modules: Set<string>;
 }
 
@@ -32,7 +32,7 @@ function graphOf(file: string, graph: Graph = { files: new Set(), modules: new S
 }
 
 async function run(code: string): Promise<{ stdout: string; stderr: string; code: number | null }> {
-  // Inside the package its own name resolves to itself, through the `exports` that users get.
+  // Within the package, its own name resolves through the same `exports` that users get.
   const words = ['--input-type=module', '--eval', code];
   return startProgram(process.execPath, words, { cwd: root }).result;
 }
@@ -46,7 +46,7 @@ describe('kvorum/testing', () => {
     expect([...modules].filter((name) => /^node:(fs|net|http|child|worker|dgram)/.test(name))).toEqual([]);
   });
 
-  test('runs in a program of its own, which ends by itself', async () => {
+  test('runs in a standalone program that exits by itself', async () => {
     const { stdout, stderr, code } = await run(`
       import { testCluster } from 'kvorum/testing';
       const c = await testCluster({ nodes: 3, seed: 42 });
@@ -88,11 +88,11 @@ describe('kvorum/testing', () => {
     expect(code).toBe(0);
   });
 
-  test('the example of its page runs, and prints what it should', async () => {
+  test('its documented example runs with the expected output', async () => {
     const page = readFileSync(join(root, 'docs/testing.md'), 'utf8');
     const [example = ''] = blocksOf(page, 'ts');
     expect(example).toContain('kvorum/testing');
-    // What TypeScript makes of `await using` needs nothing but Node 20.
+    // TypeScript's output for `await using` runs on plain Node 20.
     const { outputText } = ts.transpileModule(example, {
       compilerOptions: { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext },
     });

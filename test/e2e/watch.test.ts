@@ -1,5 +1,5 @@
-// `kvorum watch` against a real cluster: what it prints and runs, how it ends, and that the next one goes on
-// where it ended.
+// `kvorum watch` against a real cluster: its output, the commands that it runs, how it exits, and how a later
+// watch resumes.
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import {
@@ -25,12 +25,12 @@ beforeAll(async () => {
 });
 afterAll(endAll);
 
-/** As a shell starts it. */
+/** Starts the command the way a shell does. */
 function startWatch(...parts: readonly string[]): RunningCommand {
   return startCommand(['watch', ...parts], { environment: shared.environment, ownGroup: true });
 }
 
-/** Ends a watch once it has printed what `last` is about. */
+/** Stops a watch once its output matches `last`. */
 async function endAfter(watch: RunningCommand, last: RegExp): Promise<CommandResult> {
   await untilSays(watch, last);
   pressCtrlC(watch);
@@ -44,7 +44,7 @@ const documentsOf = (stdout: string): unknown[] =>
     .map((line) => JSON.parse(line) as unknown);
 
 describe('watch', () => {
-  test('prints what changes, and after Ctrl-C goes on where it ended', async () => {
+  test('prints changes, and can resume from its last position after Ctrl-C', async () => {
     const { client } = shared;
     await client.put('lines/a', 'old');
     const first = startWatch('--prefix', 'lines/', '--previous');
@@ -66,7 +66,7 @@ describe('watch', () => {
     expect(second.stdout).toBe(`${next.revision}\tlines/b\tnew\n`);
   });
 
-  test('--json: a document for each change, with bytes apart from text, and transactions whole', async () => {
+  test('--json: one document per change, with bytes distinct from text and transactions intact', async () => {
     const { client } = shared;
     const bytes = Buffer.from('json/\xff', 'latin1');
     const { revision } = await client.put(bytes, Buffer.from('fe', 'hex'));
@@ -88,14 +88,14 @@ describe('watch', () => {
     ]);
   });
 
-  test('tells where history is gone, and what there is', async () => {
+  test('reports compacted history and prints the current state', async () => {
     const { client } = shared;
     const { revision } = await client.put('gone/a', '1');
     await client.put('gone/a', '2');
     await client.delete('gone/a');
     const last = await client.put('gone/b', '3');
     await client.compact(last.revision);
-    // A watch may ask any of them.
+    // A watch may connect to any node.
     await untilWhole(shared.cluster, client);
     const linesOf = (reason: string): string =>
       ['\\resync\t' + reason, 'gone/b\t3', '\\synced'].map((line) => `${last.revision}\t${line}\n`).join('');
@@ -105,7 +105,7 @@ describe('watch', () => {
     expect(current.stdout).toBe(linesOf('current'));
   });
 
-  test('a reader that goes away ends it quietly', async () => {
+  test('exits quietly when the reader closes the pipe', async () => {
     const { revision } = await shared.client.put('pipe', '1');
     await shared.client.put('pipe', 'x'.repeat(100_000));
     const watch = `"${process.execPath}" "${commandPath}" watch pipe --from ${revision}`;
@@ -119,7 +119,7 @@ describe('watch', () => {
 });
 
 describe('watch --exec', () => {
-  test('runs the command for one change after the other, and ends with the one that fails', async () => {
+  test('runs the command for each change in order, and stops at the first failure', async () => {
     const { client } = shared;
     const { revision } = await client.put('run/a b', '$(echo no)');
     await client.delete('run/a b');
@@ -143,7 +143,7 @@ describe('watch --exec', () => {
     );
   });
 
-  test('need not read its stdin, reaches the same cluster, and ends with Ctrl-C', async () => {
+  test('the command may ignore stdin, reaches the same cluster, and stops on Ctrl-C', async () => {
     const { revision } = await shared.client.put('nested', 'x'.repeat(300_000));
     const kvorum = `"${process.execPath}" "${commandPath}"`;
     const get = `${kvorum} get "$KVORUM_KEY" | wc -c; echo done; exec sleep 1000`;
@@ -158,7 +158,7 @@ describe('watch --exec', () => {
   });
 });
 
-describe('wrong input', () => {
+describe('invalid input', () => {
   test.each([
     ['a key and a range', ['a', '--prefix', 'b'], 'give either a key or a range'],
     ['revision 0', ['--from', '0'], 'a whole number of at least 1'],
@@ -175,7 +175,7 @@ describe('wrong input', () => {
     expect(stderr).toContain(words);
   });
 
-  test('a cluster that is not there', async () => {
+  test('an unreachable cluster', async () => {
     const { code, stderr } = await runUntilHeard([
       'watch',
       '--endpoints',
@@ -188,7 +188,7 @@ describe('wrong input', () => {
   });
 });
 
-test('a watch says when no node knows what is newest, and goes on', async () => {
+test('a watch reports when no node can confirm the latest revision, and continues', async () => {
   const { cluster, client } = shared;
   const watch = startWatch('--prefix', 'stalled/');
   await untilSays(watch, /watching/);

@@ -1,10 +1,10 @@
 #!/usr/bin/env node
-// Keeps what a watch gives it, however often its process ends: each batch becomes one line of a file, with
-// its position, and the next process goes on behind the last line. For `watcher.test.ts`.
+// Helper for `watcher.test.ts`. Appends each batch of a watch to a file as one line, with its position. After
+// a restart it resumes from the last line.
 //
 //   node test/e2e/watcher.js FILE PREFIX ENDPOINT...
 //
-// Needs the built package (`npm run build`). Ends when stdin does: never left behind by whoever started it.
+// Needs the built package (`npm run build`). Exits when stdin closes, so it never outlives its parent.
 
 import { appendFileSync, existsSync, readFileSync, truncateSync } from 'node:fs';
 import { connect } from '../../dist/client/index.js';
@@ -12,7 +12,7 @@ import { connect } from '../../dist/client/index.js';
 const [file = '', prefix = '', ...endpoints] = process.argv.slice(2);
 process.stdin.resume().once('end', () => process.exit());
 
-/** Behind the last whole line. Whoever is killed while it writes may leave half of one: that is cut off. */
+/** The position in the last complete line. Truncates a partial line left by a killed process. */
 function savedPosition() {
   if (!existsSync(file)) return 0;
   const bytes = readFileSync(file);
@@ -22,11 +22,11 @@ function savedPosition() {
   return last === undefined ? 0 : JSON.parse(last).position;
 }
 
-/** Values are numbers, and padding behind them. */
+/** Each value is a number followed by padding. */
 const numberOf = (entry) => (entry === undefined ? null : Number.parseInt(entry.text(), 10));
 
 const kv = await connect({ endpoints, lazy: true });
-// Without a resync: where history is gone it fails, since then a change would be missing.
+// Resync is off, so the watch fails on compacted history instead of missing a change.
 const watch = kv.watch({ prefix, startAfter: savedPosition(), previous: true, resync: false });
 for await (const { position, events } of watch) {
   const changes = events.map(({ revision, keyText, entry, previous }) => [

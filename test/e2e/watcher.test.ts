@@ -1,6 +1,6 @@
-// A process that watches is killed with SIGKILL and started again, again and again, while others write, nodes
-// are killed, and history is forgotten as far as the watcher has it: in the end it has each change once, in
-// order. KVORUM_TEST_KILLS says how often the watcher is killed, 4 times by default; 50 take minutes.
+// A watching process is repeatedly killed with SIGKILL and restarted, while clients write, nodes are killed,
+// and history is compacted up to the watcher's position. It must receive each change exactly once, in order.
+// KVORUM_TEST_KILLS sets the number of kills (default 4; 50 take minutes).
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,15 +23,15 @@ const prefix = 'watched/';
 
 afterEach(endAll);
 
-/** Revision, key, the number that was written, and the one before: `null` where there is none. */
+/** Revision, key, new value and previous value. A missing value is `null`. */
 type Change = readonly [number, string, number | null, number | null];
 
 type Step = { readonly put: string; readonly value: string } | { readonly delete: string };
 
-/** Writes to keys of its own, one thing after the other, and knows what that changes. */
+/** Writes sequentially to its own keys, and records the expected changes. */
 class Writer {
   readonly changes: Change[] = [];
-  /** Of the last write. */
+  /** The revision of the last write. */
   revision = 0;
   private readonly client: KvorumClient;
   private readonly prefix: string;
@@ -53,7 +53,7 @@ class Writer {
         [...this.numbers.keys()].sort().map((deleted) => ({ delete: deleted })),
       );
     } else if (number % 20 === 10) {
-      // More than one message takes: a watcher may end in the middle of it.
+      // Larger than one message, so the watcher may be killed partway through the revision.
       const value = `${number} ${'x'.repeat(20_000)}`;
       await this.batch([0, 1, 2, 3, 4].map((of) => ({ put: key(of), value })));
     } else if (number % 3 === 0) {
@@ -95,11 +95,11 @@ interface Line {
 
 const lineOf = (text: string): Line => JSON.parse(text) as Line;
 
-/** What the watcher keeps. */
+/** The file that the watcher writes. */
 class Journal {
   readonly path = join(temporaryFolder(), 'journal');
 
-  /** Everything through here is in it. */
+  /** The journal is complete up to this revision. */
   get revision(): number {
     const last = this.lines().at(-1);
     if (last === undefined) return 0;
@@ -111,13 +111,13 @@ class Journal {
     return this.lines().flatMap((line) => lineOf(line).changes);
   }
 
-  /** Those that are whole. */
+  /** The complete lines. */
   private lines(): string[] {
     return existsSync(this.path) ? readFileSync(this.path, 'utf8').split('\n').slice(0, -1) : [];
   }
 }
 
-/** Until `condition` holds, which the watcher brings about. */
+/** Waits until the watcher's progress makes `condition` true. */
 async function untilWatched(watcher: RunningCommand, what: string, condition: () => boolean): Promise<void> {
   await until(() => {
     const { exitCode, signalCode } = watcher.child;
@@ -126,7 +126,7 @@ async function untilWatched(watcher: RunningCommand, what: string, condition: ()
   }, what);
 }
 
-/** Kills the leader, another node, or none; returns what starts it again. */
+/** Kills the leader, another node, or none. Returns a function that restarts it. */
 async function killNode({ cluster, client }: TestCluster, turn: number): Promise<() => void> {
   if (turn % 3 === 0) return () => undefined;
   const leader = await currentLeader(client);
@@ -161,7 +161,7 @@ test(`a watcher that is killed ${kills} times has each change once, in order`, a
     await untilBehind(journal.revision);
     const restart = await killNode(running, turn);
     await compact();
-    // Every other one ends while it catches up.
+    // Every second watcher is killed while it catches up.
     if (turn % 2 === 0) await untilBehind(newest());
     watcher.child.kill('SIGKILL');
     await watcher.result;
@@ -175,7 +175,7 @@ test(`a watcher that is killed ${kills} times has each change once, in order`, a
   }
   isOver = true;
   await written;
-  // Of the changes that are watched, the last one.
+  // The last change under the watched prefix.
   const key = `${prefix}last`;
   const { revision: last } = await client.put(key, '1');
   await untilWatched(start(), 'the last change', () => journal.revision === last);
