@@ -1,6 +1,6 @@
-// For each union of the house: a member is added to it in a copy of the sources in memory, and every place
-// that has to know of it must not compile any more. What is listed for a union is what somebody who adds to
-// it has to write, found by the compiler and not by reading.
+// For each union type, adds a member to an in-memory copy of the sources and checks that every file that must
+// handle it fails to compile. Each list is thus the compiler-verified set of files to edit when extending
+// that union.
 
 import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -243,7 +243,7 @@ describe('a member added to', () => {
     failed = filesThatFail(root, cases);
   }, 300_000);
 
-  test.each(cases)('$name is missed in every place that has to know it', ({ marker, places }) => {
+  test.each(cases)('$name causes a compile error in every file that must handle it', ({ marker, places }) => {
     expect([...(failed.get(marker) ?? [])].sort()).toEqual(expect.arrayContaining([...places]));
   });
 });

@@ -1,5 +1,4 @@
-// Module hooks for loader.js: `./a.js` next to a file `a.ts` means that file, which is transpiled when
-// loaded.
+// Module hooks for loader.js: resolves `./a.js` to `a.ts` if that exists, and transpiles it on load.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

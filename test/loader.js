@@ -1,4 +1,4 @@
-// Lets Node load TypeScript as it is, for programs beside the tests: `node --import ./test/loader.js x.ts`.
+// Lets Node run TypeScript files directly, for scripts under test/: `node --import ./test/loader.js x.ts`.
 
 import { register } from 'node:module';
 

@@ -1,11 +1,11 @@
-// For tests of what must not stay in memory.
+// A helper for tests that check that objects are garbage collected.
 
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** How many of them something still holds. */
+/** Counts the targets that survive garbage collection. */
 export async function survivorsOf(references: readonly WeakRef<object>[]): Promise<number> {
-  // A weak reference holds its target until the turn is over in which it was made.
+  // A WeakRef keeps its target alive until the end of the tick in which it was created.
   await new Promise((resolve) => setImmediate(resolve));
   setFlagsFromString('--expose-gc');
   (runInNewContext('gc') as () => void)();

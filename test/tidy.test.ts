@@ -1,5 +1,5 @@
-// The rules of the house, enforced: who may import whom, how long things may be, what may not appear at all.
-// Every rule is a function from parsed files to complaints; the second half breaks each rule once on purpose.
+// Enforces the repository's rules: allowed imports, length limits and banned constructs. Each rule maps
+// parsed files to violations. The second half of this file breaks each rule on purpose.
 
 import { readFileSync, readdirSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -19,8 +19,9 @@ import {
 } from './tidy/sources.js';
 
 /**
- * `code`, `types`: folders that may be imported whole, or for their types only; `files`: single files beyond
- * that (limits are part of the format); `modules`: packages and built-ins, `node:*` is all of Node.
+ * What a directory may import. `code`: whole directories. `types`: directories, for types only. `files`:
+ * additional single files (limits are part of the format). `modules`: packages and built-ins, where `node:*`
+ * means all built-ins.
  */
 interface FolderRule {
   readonly code: readonly string[];
@@ -179,7 +180,7 @@ function isFocusedTest(node: ts.Node): boolean {
   return ['only', 'skip', 'todo'].includes(node.name.text) && /^(describe|test|it)\b/.test(node.getText());
 }
 
-/** Timers beside those of `test/waiting.ts`, and what for. */
+/** Files that may use timers other than those of `test/waiting.ts`, with the reason. */
 const timersAllowed: Readonly<Record<string, string>> = {
   'test/e2e/kill-each.js': 'a program of its own, with a patience that it is given',
   'test/mutants/hunt.ts': 'a program of its own, which ends a run that hangs',
@@ -188,7 +189,10 @@ const timersAllowed: Readonly<Record<string, string>> = {
   'test/storage/ordered-store.test.ts': 'a store that takes long to close',
 };
 
-/** Tests wait for conditions, with one patience for all: no limit of their own, and none on the clock. */
+/**
+ * Tests wait for conditions under one shared timeout. They set no timeout of their own and no limit on
+ * elapsed time.
+ */
 function checkWaiting({ path, tree }: Source): string[] {
   if (!path.startsWith('test/') || path === 'test/waiting.ts') return [];
   const complaints: string[] = [];
@@ -222,7 +226,10 @@ function checkWaiting({ path, tree }: Source): string[] {
   return complaints;
 }
 
-/** Every file of src is reached from an entry point; those of the simulator also from the tests. */
+/**
+ * Every file of src must be reachable from an entry point. Simulator files may instead be reachable from
+ * tests.
+ */
 function checkReachable(sources: readonly Source[]): string[] {
   const byPath = new Map(sources.map((source) => [source.path, source]));
   const reached = new Set<string>();
@@ -256,7 +263,7 @@ function complaintsAbout(sources: readonly Source[]): string[] {
   ]);
 }
 
-/** All files and folders in which pages and sources stand, from the root. */
+/** All files and directories that hold documentation or sources, relative to the root. */
 function repositoryPaths(): string[] {
   const below = ['bin', 'scripts', 'src', 'test'].flatMap((folder) =>
     readdirSync(posix.join(root, folder), { recursive: true, encoding: 'utf8' }).map(
@@ -275,11 +282,11 @@ function repositoryPages(): Page[] {
 describe('the repository', () => {
   const sources = repositorySources();
 
-  test('keeps the import table, the caps and the bans', () => {
+  test('obeys the import table, the length limits and the bans', () => {
     expect(complaintsAbout(sources)).toEqual([]);
   });
 
-  test('has no file that nothing uses', () => {
+  test('has no unused file', () => {
     expect(checkReachable(sources)).toEqual([]);
   });
 
@@ -288,7 +295,7 @@ describe('the repository', () => {
     expect(checkPaths(texts, new Set(repositoryPaths()))).toEqual([]);
   });
 
-  test('has no circle of imports', () => {
+  test('has no import cycle', () => {
     expect(checkCircles(sources)).toEqual([]);
   });
 
@@ -297,12 +304,12 @@ describe('the repository', () => {
     expect(checkDirectoryCycles(sources.filter(({ path }) => folderOf(path) !== 'sim'))).toEqual([]);
   });
 
-  test('goes by events and not by the words of a log', () => {
+  test('branches on events, not on log text', () => {
     expect(checkLogTexts(sources)).toEqual([]);
   });
 });
 
-describe('the rules find what they forbid', () => {
+describe('the rules detect violations', () => {
   const about = (path: string, code: string): string[] =>
     complaintsAbout([parse(path, `// Says what it is.\n${code}\n`)]);
 
@@ -350,11 +357,11 @@ describe('the rules find what they forbid', () => {
     ['test/a.ts', "test('a', { timeout: testTimeoutMs }, () => undefined);"],
     ['test/a.ts', 'expect(performance.now() - before).toBeGreaterThan(70);'],
     ['test/storage/node-disk.test.ts', 'setTimeout(() => undefined, 5);'],
-  ])('and let pass %$ in %s', (path, code) => {
+  ])('and allow %$ in %s', (path, code) => {
     expect(about(path, code)).toEqual([]);
   });
 
-  test('a file that nothing uses', () => {
+  test('an unused file', () => {
     const entry = parse('src/cli/main.ts', "// Entry.\nimport './used.js';");
     const used = parse('src/cli/used.ts', '// Used.');
     const dead = parse('src/cli/dead.ts', 'const dead = 1;');
@@ -369,12 +376,12 @@ describe('the rules find what they forbid', () => {
     ["exit.lastLine.includes('ENOSPC')", true],
     ["event.kind === 'nodeStarted'", false],
     ["message === ''", false],
-  ])('going by the words of a log: %s', (code, isFound) => {
+  ])('branching on log text: %s', (code, isFound) => {
     expect(checkLogTexts([parse('src/sim/a.ts', code)]).length).toBe(isFound ? 1 : 0);
     expect(checkLogTexts([parse('src/server/a.ts', code)])).toEqual([]);
   });
 
-  test('a circle of imports, of types too', () => {
+  test('an import cycle, including type imports', () => {
     const files = [
       parse('src/raft/a.ts', "import { b } from './b.js';"),
       parse('src/raft/b.ts', "import type { C } from '../base/c.js';"),

@@ -1,26 +1,28 @@
-// How tests wait: for conditions, with one patience for all of them. A test never asserts how long something
-// took or how much was done in a time: on a busy machine everything is late. Where something is slow by
-// intent, only order and lower bounds are asserted. No test has a limit of its own; `test/tidy.test.ts` sees
-// to that.
+// Waiting helpers. Tests wait for conditions under one shared timeout. They never assert a duration or a
+// rate, because a busy machine delays everything. For intentional delays they assert only order and lower
+// bounds. `test/tidy.test.ts` ensures that no test sets its own timeout.
 
 import { inspect } from 'node:util';
 
 /** The deadline of every wait. Set KVORUM_TEST_WAIT_MS to see a failing wait sooner. */
 export const patienceMs = Number(process.env['KVORUM_TEST_WAIT_MS'] || 300_000);
 
-/** What vitest gives a test or a hook: so much that the wait inside fails first, and says what is missing. */
+/**
+ * Vitest's timeout for a test or hook. It is long enough that a wait inside fails first, with a more specific
+ * message.
+ */
 export const testTimeoutMs = 2 * patienceMs;
 
 const lookMsMin = 2;
 const lookMsMax = 50;
 
-/** Thrown by a condition that can never hold any more: the wait ends at once. */
+/** Thrown by a condition that can no longer become true, to end the wait immediately. */
 export class InVain extends Error {}
 
 /**
- * Looks again and again until `condition` gives something else than `false` or `undefined`, which it returns.
- * A condition that throws does not hold yet. `what` ends the sentence "waited in vain for …"; `seen` tells
- * what there was to see in the end, by default what the condition gave or threw last.
+ * Polls `condition` until it returns a value other than `false` or `undefined`, and returns that value. A
+ * condition that throws counts as not yet true. `what` names the awaited event in the timeout error. `seen`
+ * describes the final state, and defaults to the condition's last result or error.
  */
 export async function until<T>(
   condition: () => T | Promise<T>,
@@ -46,14 +48,14 @@ export async function until<T>(
 }
 
 /**
- * Lets real time pass: before a look at what must not have happened, or between two things that a test does.
- * Never for something to come about: it may take longer.
+ * Sleeps in real time, before checking that something did not happen or between two test actions. Never use
+ * it to wait for an event, which may take longer.
  */
 export function aWhile(delayMs = 80): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, delayMs));
 }
 
-/** The processor's time in milliseconds that this process spent on `work`: what others do does not count. */
+/** The CPU time in milliseconds that this process spent on `work`. Other processes do not affect it. */
 export function processorMs(work: () => void): number {
   const before = process.cpuUsage();
   work();

@@ -1,9 +1,9 @@
-// npm run bench:run -- budget: where the processor time of a put and of a get goes, here and in earlier builds.
+// npm run bench:run -- budget: breaks down the CPU time of a put and a get, for this tree and earlier builds.
 //
-//   npm run bench:run -- budget [COMMIT or FOLDER of a built tree]... [--rounds 5] [--total 100000]
+//   npm run bench:run -- budget [COMMIT or DIRECTORY of a built tree]... [--rounds 5] [--total 100000]
 //
-// With 1,000 clients, in µs for each request: the client, the loop of the leader, that of a follower, and the
-// other threads of all three nodes (disk, LevelDB, compiler, collector). The builds are loaded in turns.
+// Reports µs per request with 1,000 clients for: the client, the leader's event loop, a follower's event
+// loop, and the other threads of all three nodes (disk, LevelDB, JIT, GC). Runs alternate between the builds.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -18,21 +18,23 @@ const { values, positionals } = parseArgs({
   options: { rounds: { type: 'string', default: '5' }, total: { type: 'string', default: '100000' } },
 });
 const rounds = integerParser(1, 100)(values.rounds);
-/** Keys, and puts of one run. */
+/** The number of keys, and of puts per run. */
 const total = integerParser(1)(values.total);
-/** Gets are quicker, and the system counts processor time in steps of 10 ms. */
+/** Gets are faster, so more are needed: the kernel counts CPU time in 10 ms steps. */
 const operationsMax = { put: total, get: 3 * total };
 const tickMicroseconds = 10_000;
 const parts = ['client', 'leader', 'follower', 'other threads', 'all'];
 
-/** Of the thread that runs JavaScript, so far: the fields 14 and 15, which follow the name of the program. */
+/**
+ * The CPU time of the JavaScript thread so far: fields 14 and 15 of its `stat` file, after the program name.
+ */
 function loopMicroseconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/task/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) * tickMicroseconds;
 }
 
-/** One run, in the order of `parts`. */
+/** Measures one run. The results are in the order of `parts`. */
 async function measure({ open, processes, client }: Build, operation: 'put' | 'get'): Promise<number[]> {
   const load = open({ operation, clients: 1_000, valueBytes: 256, distribution: 'sequential' }, total);
   const before = processes.map(({ pid }) => loopMicroseconds(pid));
@@ -52,7 +54,7 @@ try {
   for (const name of names) builds.push(await startBuild(existsSync(name) ? name : checkOut(name)));
   for (const operation of ['put', 'get'] as const) {
     const runs = builds.map((): number[][] => []);
-    // The first round writes the keys, and is for V8 to compile what is measured.
+    // The first round writes the keys and warms up the JIT.
     for (let round = 0; round <= rounds; round++) {
       for (const [at, build] of builds.entries()) {
         const figures = await measure(build, operation);

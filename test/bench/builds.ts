@@ -1,5 +1,5 @@
-// A cluster of any build of kvorum as a system to be measured: its own nodes and its own client library,
-// under the load generator of this tree. So two builds are measured alike, however old one of them is.
+// Starts a cluster of any kvorum build for measurement. It uses that build's nodes and client with this
+// tree's load generator, so builds of any age are measured the same way.
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { onEnd, startProgram, temporaryFolder } from '../e2e/processes.js';
 import { patienceMs, until } from '../waiting.js';
 import { connectionCount, loadedFromHere, type System } from './systems.js';
 
-/** A commit as a tree of its own, built. */
+/** Checks out a commit into its own directory and builds it. */
 export function checkOut(commit: string): string {
   const folder = temporaryFolder();
   const run = (command: string, ...given: string[]): Buffer =>
@@ -33,7 +33,7 @@ export interface Build {
   readonly client: library.KvorumClient;
 }
 
-/** Three nodes of the tree in `build`, which has been built. */
+/** Starts three nodes from the built tree in `build`. */
 export async function startBuild(build: string): Promise<Build> {
   const folder = temporaryFolder();
   const members = (await freePorts(3)).map((port, at) => ({

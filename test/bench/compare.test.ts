@@ -1,10 +1,11 @@
-// `npm run bench:run -- compare` in small: fails when it is broken, never because something was slow.
+// A small run of `npm run bench:run -- compare`. It fails if the benchmark is broken, never because it is
+// slow.
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
-test('every workload is measured, beside the baseline', async () => {
+test('every workload is measured and compared with the baseline', async () => {
   const parts = ['--import', './test/loader.js', 'test/bench/run.ts', 'compare', '--no-build'];
   const small = ['--rounds', '1', '--total', '500', '--clients', '64,1000'];
   const { stdout } = await promisify(execFile)(process.execPath, [...parts, ...small]);

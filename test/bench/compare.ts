@@ -1,12 +1,12 @@
-// npm run bench:run -- compare: what a change costs. Loads a cluster of an earlier commit and one of this tree in
-// turns, and says how their processor time per request compares, beside how the earlier commit compares with
-// itself: what is within that says nothing. And how the median time of a request compares.
+// npm run bench:run -- compare: measures the cost of a change. Alternates load between a cluster of an
+// earlier commit and one of this tree, and compares their CPU time per request and median latency. It also
+// compares the earlier commit with itself: differences within that range are noise.
 //
 //   npm run bench:run -- compare [COMMIT] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
 //
-// Without a commit only this tree is measured, and its workloads are compared with each other: beside
-// baseline.json, which holds what they were. `--keep` writes them there. Rates and times are never kept: they
-// are of a machine and its day.
+// Without a commit, only this tree is measured, and the ratios between its workloads are compared with
+// baseline.json. `--keep` updates that file. Absolute rates and times are never saved, because they depend on
+// the machine.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -30,9 +30,9 @@ const { values, positionals } = parseArgs({
   },
 });
 const rounds = integerParser(1, 100)(values.rounds);
-/** Requests of one run, and keys. */
+/** The number of requests per run, and of keys. */
 const total = integerParser(1)(values.total);
-/** A run of few clients ends before its total. */
+/** A run with few clients stops at this limit before reaching `total`. */
 const runSecondsMax = 5;
 const baselinePath = new URL('baseline.json', import.meta.url);
 
@@ -47,7 +47,7 @@ const workloads = (['put', 'get'] as const).flatMap((operation) =>
 const nameOf = ({ operation, clients }: Workload): string =>
   `${operation}, ${clients} ${clients === 1 ? 'client' : 'clients'}`;
 
-/** Its cluster has all keys, and has met each workload: V8 compiles for long. */
+/** Starts a cluster, writes all keys and runs each workload once, because JIT warm-up is slow. */
 async function prepared(build: string): Promise<Measure> {
   const { open } = await startBuild(build);
   await open({ ...shape, operation: 'put', clients: 256 }, total).run({ operationsMax: total });
@@ -57,7 +57,7 @@ async function prepared(build: string): Promise<Measure> {
   return measure;
 }
 
-/** Earlier, now, earlier, now, …, earlier: whatever the machine does meanwhile, both have the same of it. */
+/** Alternates earlier, current, earlier, …, earlier, so that background load affects both builds equally. */
 async function compare(commit: string): Promise<string[]> {
   console.error(`building ${commit}`);
   const [measureEarlier, measureNow] = [await prepared(checkOut(commit)), await prepared('.')];
@@ -92,7 +92,7 @@ function cells({ ratios, own }: Beside): string[] {
   return numbers.map((number) => number.toFixed(2));
 }
 
-/** Each workload through the first one. */
+/** Reports each workload as a ratio to the first. */
 async function compareWorkloads(): Promise<string[]> {
   const measure = await prepared('.');
   const runs: number[][] = [];

@@ -1,10 +1,10 @@
-// npm run bench:run -- large: kvorum beside etcd with a million keys, on this machine.
+// npm run bench:run -- large: compares kvorum and etcd with a million keys, on this machine.
 //
 //   npm run bench:run -- large [--keys 1000000] [--rounds 3]
 //
-// How fast 1,000 clients load them, and the memory of the largest node right after that. Then, one system
-// after the other: puts to any of the keys; the time from the start of one killed node, and of all, to a
-// linearizable read there; and the time from the kill of the leader to the next acknowledged write.
+// Measures how fast 1,000 clients load the keys, and the memory of the largest node afterwards. Then, for
+// each system: random puts; the time from restarting one killed node, or all, to a linearizable read on it;
+// and the time from killing the leader to the next acknowledged write.
 
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -21,20 +21,20 @@ const { values } = parseArgs({
 });
 const keys = Number(values.keys);
 const all = [0, 1, 2];
-/** A try is given up after so long: what went to a leader that is dead may never be answered. */
+/** The timeout of one attempt. A request sent to a dead leader may never get a response. */
 const tryMs = 250;
 
-/** Three nodes, known by their places. */
+/** A three-node cluster whose nodes are addressed by index. */
 interface Large extends Pick<System, 'name' | 'open'> {
   pids(): readonly number[];
   leader(): Promise<number>;
   revision(): Promise<number>;
-  /** Resolves when they have ended. */
+  /** Resolves when the nodes have exited. */
   kill(places: readonly number[]): Promise<unknown>;
   start(places: readonly number[]): unknown;
-  /** One try of a linearizable read that this node answers. */
+  /** One attempt at a linearizable read served by this node. */
   read(place: number): Promise<unknown>;
-  /** One try; this node is alive. */
+  /** One attempt at a write through this node, which must be running. */
   write(place: number): Promise<unknown>;
 }
 
@@ -97,7 +97,7 @@ async function askEtcd(place: number, call: string, request: object = {}): Promi
   return (await response.json()) as EtcdAnswer;
 }
 
-/** Also one whose end nobody has asked for yet. */
+/** Whether the process has exited. A zombie has. */
 function hasEnded(pid: number): boolean {
   try {
     return /^State:\s+Z.*^Threads:\s+1$/ms.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
@@ -118,7 +118,7 @@ async function msUntil(attempt: () => Promise<unknown>): Promise<number> {
   return performance.now() - startedMs;
 }
 
-/** Per second, of the last of the runs. */
+/** Puts per second in the last run. */
 async function putRate(
   system: Large,
   shape: Pick<Workload, 'clients' | 'distribution'>,
@@ -133,7 +133,7 @@ async function putRate(
 
 async function loadAll(system: Large): Promise<Record<string, number>> {
   const shape = { clients: 1_000, distribution: 'sequential' } as const;
-  // The program that loads etcd is built when it is first used.
+  // The etcd load generator is built on first use.
   await putRate(system, shape, { operationsMax: 1 });
   const startedMs = performance.now();
   const reachedMs = async (part: number): Promise<number> => {
@@ -170,7 +170,7 @@ async function oneRound(system: Large): Promise<Record<string, number>> {
   return figures;
 }
 
-/** Medians, and the median of the ratios pair by pair. */
+/** The medians, and the median of the per-pair ratios. */
 function rowsOf(pairs: readonly (readonly Record<string, number>[])[]): string[][] {
   return Object.keys(pairs[0]?.[0] ?? {}).map((name) => {
     const [own = [], other = []] = [0, 1].map((side) => pairs.map((pair) => pair[side]?.[name] ?? NaN));

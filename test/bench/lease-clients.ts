@@ -1,24 +1,24 @@
-// Leases of `npm run bench:run -- leases`, in a process of their own: grants them and keeps them alive. Talks with
-// its parent: `ready` when it has all of them, the figures when it is asked for them.
+// A child process of `npm run bench:run -- leases` that grants leases and keeps them alive. It sends `ready`
+// once all are granted, and its stats on request.
 
 import { connect, type Lease } from '../../src/client/index.js';
 
-/** What the parent asks for, as the only argument. */
+/** The configuration that the parent passes as the only argument. */
 export interface LeaseClients {
   readonly endpoints: readonly string[];
   readonly connections: number;
-  /** Of each connection. */
+  /** Leases per connection. */
   readonly leases: number;
   readonly ttlMs: number;
 }
 
 export interface LeaseFigures {
   readonly lost: number;
-  /** Of this process since it was asked last. */
+  /** This process's CPU time since the previous stats request. */
   readonly processorMicroseconds: number;
 }
 
-/** So many grants are under way on a connection. */
+/** The number of concurrent grants per connection. */
 const grantsAtOnce = 100;
 
 const given = process.argv[2];

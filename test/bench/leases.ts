@@ -1,13 +1,13 @@
-// npm run bench:run -- leases: what leases and locks cost, on this machine.
+// npm run bench:run -- leases: measures the cost of leases and locks, on this machine.
 //
 //   npm run bench:run -- leases [locks] [line] [kept] [collections]
 //                           [--leases 10000] [--ttl 10] [--seconds 10] [--hold 300]
 //
-// locks: how long a lock and its release take, in puts, with a lease of its own and with one that is there.
-// line: 100 contenders for one lock, and how long each hand-over takes, in puts. kept: the rate of puts and
-// the memory of the nodes while so many leases of so many seconds are kept alive, and how many of them are
-// lost; under load for `--hold` seconds, where that shall be longer than the `--seconds` before and after.
-// collections: puts through a zod schema of five fields, beside bare puts of the same values as JSON.
+// locks: the time to acquire and release a lock, relative to a put, with a new and with an existing lease.
+// line: the time of each hand-over among 100 contenders for one lock, relative to a put.
+// kept: the put rate, node memory and number of lost leases while `--leases` leases of `--ttl` seconds are
+// kept alive. `--hold` extends that phase beyond the `--seconds` measured before and after it.
+// collections: puts through a five-field zod schema, compared with plain puts of the same JSON.
 
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -59,11 +59,11 @@ async function locks({ client }: Bench): Promise<void> {
   };
   const times = Object.keys(actions).map((): number[] => []);
   const endMs = performance.now() + seconds * 1_000;
-  // In turns, so that whatever else the machine does falls on all of them.
+  // Interleave the variants, so that background load affects all of them equally.
   for (let round = 0; performance.now() < endMs; round++) {
     for (const [at, action] of Object.values(actions).entries()) {
       const tookMs = await timeMsOf(action);
-      // First until V8 has compiled what is measured.
+      // Discard the JIT warm-up rounds.
       if (round >= 200) times[at]?.push(tookMs);
     }
   }
@@ -105,7 +105,7 @@ async function line({ client, endpoints }: Bench): Promise<void> {
   await Promise.all(clients.map((one) => one.close()));
 }
 
-/** As many puts as the cluster takes from 64 callers; per second, and what each costs. */
+/** Saturates the cluster with puts from 64 callers. Returns the rate and the cost per put. */
 async function putRate(
   { client, nodes }: Bench,
   forSeconds = seconds,
@@ -174,7 +174,7 @@ async function collections(bench: Bench): Promise<void> {
   const bare = { put: (id: string) => client.put(`users/${id}`, JSON.stringify(user)), rate: 0 };
   const typed = { put: (id: string) => users.put(id, user), rate: 0 };
   const rounds = 10;
-  // In turns, each as often first as second; those below 0 are for V8 to compile what is measured.
+  // Alternate which variant runs first. Negative rounds warm up the JIT.
   for (let round = -2; round < rounds; round++) {
     for (const way of round % 2 === 0 ? [bare, typed] : [typed, bare]) {
       const [rate] = await putRate(bench, seconds / rounds, way.put);

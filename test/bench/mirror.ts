@@ -1,10 +1,10 @@
-// npm run bench:run -- mirror: how far a mirror is behind, between two clusters of three nodes on this machine.
+// npm run bench:run -- mirror: measures mirror lag between two three-node clusters on this machine.
 //
 //   npm run bench:run -- mirror [--rate 5000] [--seconds 20]
 //
-// Puts of 256 bytes go to the source at that rate. The lag of each lasts from its acknowledgement until a
-// watch of the target shows a record of the mirror that covers it. Ends with 1 unless the rate was reached
-// and the p99 is under 1 s.
+// Sends 256-byte puts to the source at the given rate. A put's lag runs from its acknowledgement until a
+// watch on the target sees a mirror record that covers it. Exits with 1 unless the rate is reached and the
+// p99 is under 1 s.
 
 import { parseArgs } from 'node:util';
 import { parseRecord, recordKey } from '../../src/cli/mirror/record.js';
@@ -18,17 +18,17 @@ const { values } = parseArgs({
 const rate = Number(values.rate);
 const seconds = Number(values.seconds);
 const value = Buffer.alloc(256, 'v');
-/** A source that is too slow shows in the rate, not in memory. */
+/** Bounds concurrency, so that a slow source lowers the rate instead of using more memory. */
 const callers = 512;
 const lagMsMax = 1_000;
 
-/** When a revision of the source was known to be somewhere. */
+/** The time at which a source revision was observed. */
 interface Seen {
   readonly revision: number;
   readonly atMs: number;
 }
 
-/** Each to a key of its own, so that the mirror can leave none out. */
+/** Each put uses a distinct key, so that the mirror cannot skip any. */
 async function write(client: Kvorum, prefix: string, count: number): Promise<Seen[]> {
   const written: Seen[] = [];
   const startedMs = performance.now();
@@ -52,7 +52,7 @@ async function follow(target: Kvorum, mirrored: Seen[]): Promise<void> {
   }
 }
 
-/** Ascending. */
+/** The lags in ascending order. */
 function lagsMsOf(written: readonly Seen[], mirrored: readonly Seen[]): number[] {
   let at = 0;
   const lagsMs = written.map(({ revision, atMs }) => {
@@ -70,7 +70,7 @@ async function measure(): Promise<boolean> {
   follow(target.client, mirrored).catch(console.error);
   const arrival = (all: readonly Seen[]): Promise<unknown> =>
     until(() => (mirrored.at(-1)?.revision ?? 0) >= (all.at(-1)?.revision ?? 0), 'the mirror to have all');
-  // First until V8 has compiled what is measured.
+  // Warm up the JIT.
   await arrival(await write(client, 'first', rate * Math.min(seconds, 3)));
   const startedMs = performance.now();
   const written = await write(client, 'load', rate * seconds);

@@ -1,5 +1,5 @@
-// Systems of `npm run bench:run -- peers` as a service in Node sees them: each through the client that its users
-// take, from this process, as kvorum is. The clients are installed into a folder of their own the first time.
+// Systems for `npm run bench:run -- peers`, each driven from this process through its usual Node client, as
+// kvorum is. The clients are installed into a separate directory on first use.
 
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -33,7 +33,7 @@ export async function startEtcdOfNode(): Promise<System> {
   return { name, version, open: loadedFromHere(connections, processes) };
 }
 
-/** One process: it is replicated nowhere. Synced before each answer, as the others are. */
+/** A single unreplicated process. It syncs before each response, like the other systems. */
 export async function startRedis(): Promise<System> {
   const program = programOf('redis-server', 'REDIS_BIN');
   const flags = ['--port', '16379', '--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
@@ -42,7 +42,7 @@ export async function startRedis(): Promise<System> {
   const connections = await Promise.all(
     Array.from({ length: connectionCount }, async (): Promise<LoadClient> => {
       const client = createClient({ url: 'redis://127.0.0.1:16379' });
-      // It tries again by itself until the server listens.
+      // The client retries by itself until the server listens.
       client.on('error', () => undefined);
       await client.connect();
       onEnd(() => client.destroy());
@@ -53,7 +53,7 @@ export async function startRedis(): Promise<System> {
   return { name: 'redis', version: versionOf(program), open };
 }
 
-/** Three servers, three replicas of the bucket, each synced before it answers. Its gets may be stale. */
+/** Three servers with three replicas of the bucket, each synced before responding. Gets may be stale. */
 export async function startNats(): Promise<System> {
   const program = programOf('nats-server', 'NATS_BIN');
   const folder = temporaryFolder();
@@ -134,7 +134,7 @@ async function load<T>(name: string): Promise<T> {
   return (await import(pathToFileURL(path).href)) as T;
 }
 
-/** In the folder that the variable names, or on PATH. */
+/** Finds the program in the directory named by `variable`, or on PATH. */
 function programOf(name: string, variable: string): string {
   const folder = process.env[variable];
   const path = folder === undefined ? name : join(folder, name);

@@ -1,13 +1,14 @@
-// npm run bench:run -- operations: what a large cluster notices when it is operated, on this machine.
+// npm run bench:run -- operations: measures the impact of maintenance on a large cluster, on this machine.
 //
 //   npm run bench:run -- operations [join] [replace] [compact] [scrub] [backup] [--keys 1000000]
 //                               [--writers 64] [--seconds 10]
 //
-// join: how long a new node takes to have everything, and what puts do meanwhile. replace: the longest
-// time without an acknowledged put while a follower and then the leader are replaced by new nodes. compact:
-// all keys are written again and history is compacted, until every node has four fifths of the old versions'
-// space back. backup: how long one takes and what it costs, and how long a cluster takes that begins again
-// with it. scrub: what puts do while `kvorum scrub` verifies the nodes one after the other; they must keep 90%.
+// join: how long a new node takes to catch up, and the effect on puts.
+// replace: the longest gap between acknowledged puts while a follower and then the leader are replaced.
+// compact: rewrites all keys and compacts history, until every node has reclaimed 80% of the old versions'
+// space.
+// backup: the duration and cost of a backup, and the time to restore a cluster from it.
+// scrub: the effect on puts while `kvorum scrub` verifies each node. Puts must keep 90% of their rate.
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,7 +31,7 @@ const keyCount = Number(values.keys);
 const writerCount = Number(values.writers);
 const seconds = Number(values.seconds);
 const value = 'x'.repeat(256);
-/** What one takes in a store, with its key and what is known of it. */
+/** The size of one version in the store, including its key and metadata. */
 const versionBytes = value.length + 100;
 const mebibyte = 1_048_576;
 const keyOf = (number: number): string => `bench/${String(number % keyCount).padStart(9, '0')}`;
@@ -45,11 +46,11 @@ interface Figures {
   readonly perSecond: number;
   readonly p99Ms: number;
   readonly longestGapMs: number;
-  /** Of the node that grew most, at its highest. */
+  /** The largest peak growth of any node. */
   readonly grownBytes: number;
 }
 
-/** Puts in closed loops for as long as `action` takes, and no less than `secondsMin`. */
+/** Runs closed-loop puts until `action` finishes, and for at least `secondsMin`. */
 async function putsDuring(
   { cluster, client }: Bench,
   action: () => Promise<unknown>,
@@ -87,7 +88,7 @@ async function putsDuring(
   return { seconds: took, perSecond: tookMs.length / took, p99Ms, longestGapMs, grownBytes };
 }
 
-/** A line for what was done, beside the same puts with nothing else to do, before and after. */
+/** Prints one line that compares puts during `action` with puts on the idle cluster before and after. */
 async function tell(bench: Bench, what: string, action: () => Promise<unknown>): Promise<void> {
   const quietly = (): Promise<Figures> => putsDuring(bench, () => Promise.resolve(), seconds);
   const before = await quietly();
@@ -104,7 +105,7 @@ async function tell(bench: Bench, what: string, action: () => Promise<unknown>):
   );
 }
 
-/** Until the leader would let it vote: it has followed what is written, not only what was there. */
+/** Waits until the leader would promote the node, which requires it to keep up with current writes. */
 async function untilCaughtUp(client: KvorumClient, name: string): Promise<void> {
   await until(async () => {
     const member = (await client.members.list()).find(({ id }) => id === name);

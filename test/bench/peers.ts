@@ -1,16 +1,14 @@
-// npm run bench:run -- peers: kvorum and another system in turn under the same loads on this machine, and how they
-// compare.
+// npm run bench:run -- peers: compares kvorum with another system under the same loads, on this machine.
 //
 //   npm run bench:run -- peers [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N] [--out
-// FOLDER]
+// DIR]
 //
-// --beside: etcd (loaded by a program in Go), etcd3 (etcd through the npm client of that name), nats,
-// redis; the last three are asked from Node, as kvorum is. All processes of both systems run all the time,
-// and one system is loaded at a time: both members of a pair see the machine as it is at that moment. A
-// load first runs until its rate settles. --quick takes less than ten minutes; --keys-max leaves out loads of
-// more keys. Writes etcd.json and etcd.svg, named after the peer, to FOLDER. etcd needs what
-// `test/bench/etcd/etcd.sh install` installs; ETCD_BIN, NATS_BIN and REDIS_BIN name folders of programs that
-// are not on PATH.
+// --beside: etcd (with a load generator in Go), etcd3 (etcd through that npm client), nats or redis. The last
+// three are driven from Node, as kvorum is. Both systems stay running and are loaded alternately, so both
+// runs of a pair see the same machine conditions. Each load warms up until its rate settles. --quick takes
+// under ten minutes. --keys-max skips loads with more keys. Writes JSON and SVG files named after the peer
+// (etcd.json, etcd.svg) to DIR. For etcd, run `test/bench/etcd/etcd.sh install` first. ETCD_BIN, NATS_BIN and
+// REDIS_BIN name the directories of programs that are not on PATH.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -46,10 +44,10 @@ const peers: Readonly<Record<string, () => Promise<System>>> = {
   redis: startRedis,
 };
 
-/** A rate has settled when the next second is not faster than the one before by more than this. */
+/** A rate has settled once it grows by no more than this factor from one second to the next. */
 const settledGrowth = 1.05;
 const warmUpSecondsMax = values.quick ? 3 : 10;
-/** Of values that are under way at any time while the key space is filled. */
+/** The maximum bytes of values in flight while the key space is filled. */
 const fillBytesMax = 8 * 1_048_576;
 
 async function fill(system: System, { keys, workloads: [first] }: DataSet): Promise<void> {
@@ -134,7 +132,7 @@ function tableOf(rows: readonly Row[]): string[] {
   return alignColumns([head, ...lines], [1, 2, 3, 4, 5, 6, 7, 8, 9]);
 }
 
-// Ctrl-C must not leave etcd running: it is in other processes than this one.
+// etcd runs in separate processes, which Ctrl-C must not leave running.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void endAll().finally(() => process.exit(130)));
 }

@@ -1,5 +1,5 @@
-// The picture of `npm run bench:run -- peers`: for each workload kvorum's rate through its peer's, a dot for each
-// pair and a line at their median, on a scale where twice and half are equally far from 1.
+// Draws the chart for `npm run bench:run -- peers`. For each workload it shows the ratio of kvorum's rate to
+// the peer's on a log scale, with a dot per pair and a line at the median.
 
 import { rowName, type Row } from './ratios.js';
 

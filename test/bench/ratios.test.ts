@@ -1,4 +1,4 @@
-// The figures of `npm run bench:run -- peers`: ratios pair by pair, and their picture.
+// Tests the per-pair ratios of `npm run bench:run -- peers`, and their chart.
 
 import { expect, test } from 'vitest';
 import { drawRatios } from './plot.js';
@@ -16,14 +16,14 @@ const workload = { operation: 'put', clients: 64, valueBytes: 256, distribution:
 // The machine became ten times slower after the first pair.
 const row = rowOf(workload, 1_000, [pairOf(4_000, 1_000), pairOf(300, 100), pairOf(200, 100)]);
 
-test('a ratio is of one pair, and their median counts', () => {
+test('ratios are computed per pair, and their median is reported', () => {
   expect(row.rateRatios).toEqual([4, 3, 2]);
   expect(row).toMatchObject({ rateRatio: 3, p99Ratio: 1, processorRatio: 1 });
   expect(row.medians).toMatchObject({ kvorum: { operationsPerSecond: 300, failed: 3 } });
   expect(rowOf(workload, 1, [pairOf(1, 1), pairOf(2, 1)]).rateRatio).toBe(1.5);
 });
 
-test('the picture has a dot for each pair, further to the right where kvorum is faster', () => {
+test('the chart has a dot per pair, further right where kvorum is faster', () => {
   const picture = drawRatios([row], 'a <title> & more');
   expect(picture).toContain('a &#60;title&#62; &#38; more');
   const dots = [...picture.matchAll(/<circle cx="([\d.]+)"/g)].map((match) => Number(match[1]));
@@ -32,8 +32,8 @@ test('the picture has a dot for each pair, further to the right where kvorum is 
   expect(drawRatios([], 'nothing')).not.toMatch(/NaN|Infinity/);
 });
 
-test('a change is compared with what was measured around it, and that with itself', () => {
-  // The machine becomes slower all the time, and the change costs a tenth more.
+test('a change is compared with the baseline runs around it, and the baseline with itself', () => {
+  // The machine slows down steadily, and the change costs 10% more.
   const { ratios, own } = besideItself([10, 20, 40], [16.5, 33]);
   expect(ratios).toEqual([1.1, 1.1]);
   expect(own).toEqual([2, 2]);

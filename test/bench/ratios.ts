@@ -1,6 +1,5 @@
-// From pairs of measurements to ratios: kvorum's figure through its peer's of the same pair, then the median
-// over the pairs. The median of quotients holds on a machine whose speed drifts; the quotient of medians does
-// not.
+// Computes ratios from paired measurements: kvorum's result divided by the peer's in each pair, then the
+// median over all pairs. The median of ratios tolerates drift in machine speed, unlike the ratio of medians.
 
 import { operationName } from '../../src/cli/bench/report.js';
 import type { Workload } from '../../src/cli/bench/load.js';
@@ -16,10 +15,10 @@ export interface Row {
   readonly workload: Workload;
   readonly keys: number;
   readonly pairs: readonly Pair[];
-  /** Requests per second, of each pair. Above 1 kvorum is faster. */
+  /** The ratio of requests per second in each pair. Above 1, kvorum is faster. */
   readonly rateRatios: readonly number[];
   readonly rateRatio: number;
-  /** Below 1 kvorum's slow answers come sooner. */
+  /** Below 1, kvorum has the lower p99 latency. */
   readonly p99Ratio: number;
   readonly processorRatio: number;
   readonly medians: Pair;
@@ -41,7 +40,7 @@ export function rowOf(workload: Workload, keys: number, pairs: readonly Pair[]):
   };
 }
 
-/** What a row is about, in words. */
+/** The label of a row. */
 export function rowName({ workload, keys }: Row): string {
   const { clients, valueBytes } = workload;
   const who = clients === 1 ? '1 client' : `${clients} clients`;
@@ -61,15 +60,15 @@ function medianFigures(pairs: readonly Pair[], name: keyof Pair): Figures {
   };
 }
 
-/** A series of measurements in turns with one that was there before. */
+/** The result of measurements interleaved with those of a baseline. */
 export interface Beside {
-  /** Each through the mean of the earlier ones right before and after it. */
+  /** Each measurement divided by the mean of the baseline runs just before and after it. */
   readonly ratios: readonly number[];
-  /** Of the earlier ones, each through the one before it: what the same code differs by. */
+  /** Each baseline run divided by the previous one, which shows the noise. */
   readonly own: readonly number[];
 }
 
-/** `earlier` has one more, since it begins and ends. */
+/** `earlier` has one more element than `now`, because the series starts and ends with it. */
 export function besideItself(earlier: readonly number[], now: readonly number[]): Beside {
   const at = (position: number): number => earlier[position] ?? NaN;
   return {

@@ -1,4 +1,4 @@
-// Systems of `npm run bench:run -- peers`: kvorum, and etcd as its own load generator sees it. Three processes each.
+// Three-process systems for `npm run bench:run -- peers`: kvorum, and etcd with a native load generator.
 
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ export interface Figures extends Pick<
   LoadResult,
   'operations' | 'failed' | 'operationsPerSecond' | 'p50Ms' | 'p99Ms' | 'p999Ms'
 > {
-  /** Processor time for each answered request: of the three processes and of what loads them. */
+  /** CPU time per completed request, summed over the three servers and the load generator. */
   readonly processorMicroseconds: number;
 }
 
@@ -26,7 +26,7 @@ export interface Limits {
   readonly seconds?: number;
 }
 
-/** Clients that are connected and do the same again and again. */
+/** Connected clients that repeat one workload. */
 export interface Load {
   run(limits: Limits): Promise<Measured>;
   close(): void;
@@ -40,7 +40,7 @@ export interface System {
 
 const run = promisify(execFile);
 const timeoutMs = 30_000;
-/** Client objects that share the requests, of each system that is loaded from this process. */
+/** The number of client objects that share the requests, for systems loaded from this process. */
 export const connectionCount = 4;
 
 export async function startKvorum(version: string): Promise<System> {
@@ -52,7 +52,7 @@ export async function startKvorum(version: string): Promise<System> {
   return { name: 'kvorum', version, open: loadedFromHere(connections, processes) };
 }
 
-/** Clients in this process; its processor time counts with that of the servers. */
+/** Generates load from this process, whose CPU time is added to that of the servers. */
 export function loadedFromHere(
   connections: readonly LoadClient[],
   processes: readonly NodeProcess[],
@@ -73,11 +73,11 @@ const etcd = fileURLToPath(new URL('./etcd/etcd.sh', import.meta.url));
 export interface EtcdMembers {
   readonly version: string;
   readonly processes: readonly NodeProcess[];
-  /** Starts those again that have ended, by their places from 0; resolves with all processes. */
+  /** Restarts the exited members at these zero-based indexes. Resolves with all processes. */
   startAgain(places: readonly number[]): Promise<readonly NodeProcess[]>;
 }
 
-/** Members of etcd on this machine. Throws with what to install when it is missing. */
+/** Starts etcd members on this machine. Throws with installation advice if etcd is missing. */
 export async function startEtcdMembers(): Promise<EtcdMembers> {
   const folder = temporaryFolder();
   const version = (await run(etcd, ['version'])).stdout.trim();
@@ -98,7 +98,7 @@ export async function startEtcd(): Promise<System> {
   return { name: 'etcd', version, open: (workload, keys) => openEtcdLoad(processes, workload, keys) };
 }
 
-/** The load generator is a process of its own: its processor time is added to that of the members. */
+/** The load generator is a separate process. Its CPU time is added to that of the members. */
 export function openEtcdLoad(processes: readonly NodeProcess[], workload: Workload, keys: number): Load {
   const child = spawn(etcd, ['load', ...etcdFlags(workload, keys)], { stdio: ['pipe', 'pipe', 'inherit'] });
   onEnd(() => child.kill());
@@ -127,18 +127,18 @@ export function openEtcdLoad(processes: readonly NodeProcess[], workload: Worklo
 
 function etcdFlags(workload: Workload, keys: number): string[] {
   const { operation, clients, valueBytes, distribution, readPercent = 0 } = workload;
-  // More connections than kvorum's client needs: with fewer, etcd's would be what is measured.
+  // Use more connections than kvorum's client needs. With fewer, etcd's client would be the bottleneck.
   const connections = Math.min(clients, Math.max(10, Math.ceil(clients / 10)));
   const flags = { op: operation, clients, conns: connections, size: valueBytes, keys, reads: readPercent };
   const uniform = distribution === 'uniform';
   return Object.entries({ ...flags, uniform }).map(([name, value]) => `-${name}=${value}`);
 }
 
-/** A run is done again when the host of a virtual machine kept more than this part of its processors. */
+/** A run is repeated if CPU steal exceeds this share. */
 const stolenShareMax = 0.05;
 const triesMax = 3;
 
-/** One run. Whether it is done again is decided by what the system says of itself, never by its figures. */
+/** Measures one run. Only CPU steal decides whether it is repeated, never the results. */
 export async function runUndisturbed(load: Load, limits: Limits): Promise<Measured> {
   for (let tries = 1; ; tries++) {
     const before = processorTicks();
@@ -152,7 +152,7 @@ export async function runUndisturbed(load: Load, limits: Limits): Promise<Measur
   }
 }
 
-/** Since the start of the system; none where it does not tell. */
+/** CPU ticks since boot, or zero if the OS does not report them. */
 function processorTicks(): { readonly all: number; readonly stolen: number } {
   if (process.platform !== 'linux') return { all: 0, stolen: 0 };
   // user, nice, system, idle, iowait, irq, softirq, steal: proc_stat(5).

@@ -1,4 +1,4 @@
-// The crowd of tls.ts, in a process of its own: clients that all come to one node at once, each for one get.
+// The child process of tls.ts: many clients connect to one node at once, and each does one get.
 
 import { randomBytes } from 'node:crypto';
 import { tlsOf } from '../../src/client/arguments.js';
@@ -17,15 +17,16 @@ export interface Crowd {
 }
 
 export interface CrowdFigures {
-  /** From the first dial to the last answer. */
+  /** From the first connection attempt to the last response. */
   readonly seconds: number;
   readonly failed: number;
-  /** Of this process, for each client. */
+  /** This process's CPU time per client. */
   readonly processorMs: number;
 }
 
 const { address, tls, count } = JSON.parse(process.argv[2] ?? '') as Crowd;
-// Once, and not by `connect` for each: services have read theirs at their start, on machines of their own.
+// Read the credentials once, not in each `connect`. Real services read theirs at startup, on their own
+// machines.
 const credentials = new CredentialSource(await readCredentials(tlsOf(tls)), undefined);
 const limits = resolveLimits({});
 

@@ -1,11 +1,12 @@
-// npm run bench:run -- tls: what TLS costs, on this machine. It takes about three minutes.
+// npm run bench:run -- tls: measures the cost of TLS, on this machine. Takes about three minutes.
 //
 //   npm run bench:run -- tls [storm] [cost] [--connections 1000] [--turns 11] [--seconds 1]
 //
-// storm: so many new connections come to the leader at once, each for one get: when all are served, what the
-// puts of another client take meanwhile, and whether the leader stays. Then the same without puts, for the
-// processor time of a connection. cost: a cluster with TLS and one without stand side by side, and are loaded
-// in turns of so many seconds, so that whatever else the machine does falls on both.
+// storm: `--connections` clients connect to the leader at once, each for one get. Reports the time until all
+// are served, another client's put latency meanwhile, and whether the leader changes. Then repeats without
+// puts, to measure the CPU time per connection.
+// cost: alternates runs of `--seconds` between a cluster with TLS and one without, so that background load
+// affects both equally.
 
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -48,10 +49,10 @@ interface Side {
 
 type Turn = LoadResult & ProcessorUse;
 
-/** Of all that a part has started. */
+/** Cleanup functions for everything that the current part has started. */
 const closers: (() => unknown)[] = [];
 
-/** Three nodes that have all keys. */
+/** Starts three nodes and writes all keys. */
 async function startSide(isSecure: boolean): Promise<Side> {
   const own = await startOwnCluster({ nodes: 3, ops: [], tls: isSecure });
   closers.push(() => own.end());
@@ -74,7 +75,7 @@ async function load({ connections, nodes }: Side, workload: Workload, durationMs
   return { ...result, ...meter.read(result.operations) };
 }
 
-/** Resolves, once its process is ready, with what lets the crowd loose. */
+/** Resolves, once the child process is ready, with a function that starts the storm. */
 async function gather(crowd: Crowd): Promise<() => Promise<CrowdFigures>> {
   const child = fork(fileURLToPath(new URL('tls-clients.ts', import.meta.url)), [JSON.stringify(crowd)]);
   closers.push(() => child.kill());
@@ -89,7 +90,7 @@ async function gather(crowd: Crowd): Promise<() => Promise<CrowdFigures>> {
   };
 }
 
-/** Of puts, one after the other until `end`. */
+/** The p99 latency of sequential puts until `end` settles. */
 async function p99MsUntil(client: KvorumClient, end: Promise<unknown>): Promise<number> {
   const over = new AbortController();
   const stop = (): void => over.abort();
@@ -103,7 +104,10 @@ async function p99MsUntil(client: KvorumClient, end: Promise<unknown>): Promise<
   return times.sort((a, b) => a - b)[Math.floor(times.length * 0.99)] ?? NaN;
 }
 
-/** The system's OpenSSL configuration has a say in it, and the key exchange may be half of a handshake. */
+/**
+ * The negotiated TLS parameters. They depend on the system's OpenSSL configuration, and the key exchange can
+ * be half the cost of a handshake.
+ */
 async function agreedWith({ address, tls }: Crowd): Promise<string> {
   const { context: secureContext } = await readCredentials(tlsOf(tls));
   const socket = connectTls({
@@ -149,13 +153,13 @@ async function storm(): Promise<void> {
   console.log((await client.status()).term === term ? 'the leader stayed' : 'there was an election');
 }
 
-/** Medians of rate, p50 and processor time: each without TLS, and its ratio within a pair of turns. */
+/** The median rate, p50 and CPU time without TLS, and the per-pair ratio of each with TLS. */
 async function compare(plain: Side, secure: Side, workload: Workload): Promise<string[]> {
-  // Until V8 has compiled what is measured.
+  // Warm up the JIT.
   for (const side of [plain, secure]) await load(side, workload, 2 * turnMs);
   const pairs: (readonly [without: Turn, withTls: Turn])[] = [];
   for (let turn = 0; turn < turns; turn++) {
-    // What a store has left to do falls on the next turn, so each goes first in every other pair.
+    // A store's background work spills into the next run, so alternate which side goes first.
     const isPlainFirst = turn % 2 === 0;
     const first = await load(isPlainFirst ? plain : secure, workload, turnMs);
     const second = await load(isPlainFirst ? secure : plain, workload, turnMs);

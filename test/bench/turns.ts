@@ -1,6 +1,6 @@
-// npm run bench:run -- turns: for how long the largest transaction holds a node's loop at a time. Its parts are run
-// here one by one, as a node runs them, over a real store: beside other processes that could not be told from
-// waiting for a processor.
+// npm run bench:run -- turns: measures how long the largest transaction blocks a node's event loop. Runs its
+// phases one by one over a real store, as a node does. With other processes running, blocking could not be
+// distinguished from waiting for a CPU.
 
 import { promisify } from 'node:util';
 import { clientCommand, kvLimits, type TransactionOperation } from '../../src/kv/commands.js';
@@ -30,7 +30,7 @@ function timed<T>(part: string, work: () => T): T {
   return result;
 }
 
-/** Puts of keys that are new, which the store must be asked for. */
+/** A transaction that puts new keys, each of which needs a store lookup. */
 function commandOf(sequence: number): Uint8Array {
   const success = Array.from({ length: kvLimits.commandKeysMax }, (_, at) => {
     return { kind: 'put', key: `bench/${sequence}/${at}`, value: Buffer.alloc(100) } as const;

@@ -1,29 +1,29 @@
-// Watches of `npm run bench:run -- watches`, in a process of their own: opens them, counts what each is given, and
-// how long that was under way. Values begin with when they were written, by the monotonic clock of this
-// machine. Talks with its parent: `loaded`, which that answers when they are to begin; `ready` when all have;
-// the figures when it is asked for them.
+// A child process of `npm run bench:run -- watches` that opens watches, counts their events and measures
+// delivery latency. Each value starts with its write time on this machine's monotonic clock. The process
+// sends `loaded` and waits for the parent's signal to start, sends `ready` once all watches are open, and
+// sends its stats on request.
 
 import { once } from 'node:events';
 import { createHistogram } from 'node:perf_hooks';
 import { connect, type Watch, type WatchOptions } from '../../src/client/index.js';
 
-/** What the parent asks for, as the only argument. */
+/** The configuration that the parent passes as the only argument. */
 export interface WatchClients {
   readonly endpoints: readonly string[];
   readonly connections: number;
-  /** Of each connection. */
+  /** The watches of each connection. */
   readonly watches: readonly WatchOptions[];
 }
 
 export interface WatchFigures {
-  /** Events of all watches. */
+  /** The total number of events over all watches. */
   readonly events: number;
-  /** Of the watch that has fewest. */
+  /** The lowest event count of any watch. */
   readonly fewest: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
-  /** Of this process since it was asked last. */
+  /** This process's CPU time since the previous stats request. */
   readonly processorMicroseconds: number;
 }
 

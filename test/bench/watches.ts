@@ -1,11 +1,16 @@
-// npm run bench:run -- watches: what watches cost and how fast they are, on this machine.
+// npm run bench:run -- watches: measures the cost and latency of watches, on this machine.
 //
-//   npm run bench:run -- watches [distinct] [idle] [shared] [behind] [range] [--seconds 10] [--events 1000000]
+//   npm run bench:run -- watches [distinct] [idle] [shared] [behind] [range] [--seconds 10] [--events
+// 1000000]
 //
-// distinct: 1,000 watches of a prefix each while 5,000 keys are written per second. idle: what 10,000 watches
-// take of memory, and of the rate of puts. shared: 1,000 watches of one prefix on 20 connections of two
-// processes, at 100 and 300 writes per second. behind: a watch that begins a million events back. range: a
-// range of a million keys. Nodes, watches and writers are processes of their own.
+// distinct: 1,000 watches on distinct prefixes, at 5,000 writes per second.
+// idle: the effect of 10,000 idle watches on memory and put rate.
+// shared: 1,000 watches on one prefix, over 20 connections in two processes, at 100 and 300 writes per
+// second.
+// behind: a watch that starts a million events in the past.
+// range: a range of a million keys.
+//
+// Nodes, watchers and writers run in separate processes.
 
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -35,7 +40,7 @@ interface Bench {
 
 const stamped = (bytes = 64): string => `${nowMicroseconds()}`.padStart(16, '0').padEnd(bytes, '.');
 
-/** Processes that watch. */
+/** The child processes that hold the watches. */
 class Watchers {
   private readonly children: readonly ChildProcess[];
 
@@ -49,7 +54,10 @@ class Watchers {
     return watchers;
   }
 
-  /** To load their TypeScript takes seconds of a processor, which are not to be measured. */
+  /**
+   * Starts the processes ahead of the measurement, because loading their TypeScript takes seconds of CPU
+   * time.
+   */
   static async load(all: readonly WatchClients[]): Promise<Watchers> {
     const path = fileURLToPath(new URL('watch-clients.ts', import.meta.url));
     const children = all.map((clients) =>
@@ -91,7 +99,7 @@ function answerOf(child: ChildProcess): Promise<unknown> {
   });
 }
 
-/** Writes at a rate, however long each write takes. How many it has written. */
+/** Writes at a fixed rate regardless of latency. Returns the number of writes. */
 async function writeAt(rate: number, keyOf: (at: number) => string, { writer }: Bench): Promise<number> {
   const startedMs = performance.now();
   const writes: Promise<unknown>[] = [];
@@ -107,7 +115,9 @@ async function writeAt(rate: number, keyOf: (at: number) => string, { writer }: 
   }
 }
 
-/** As many puts as the cluster takes, by so many clients; per second, and what each costs. */
+/**
+ * Saturates the cluster with puts from the given number of clients. Returns the rate and the cost per put.
+ */
 async function putRate(
   clients: number,
   bench: Bench,
@@ -142,7 +152,10 @@ async function shared(bench: Bench): Promise<void> {
   watchers.end();
 }
 
-/** Writes at a rate, and prints how the watches followed; `each`: so many of them are told of a write. */
+/**
+ * Writes at a fixed rate and prints how the watches kept up. `each` is the number of watches that receive a
+ * write.
+ */
 async function follow(
   what: string,
   rate: number,
@@ -151,7 +164,7 @@ async function follow(
   watchers: Watchers,
   bench: Bench,
 ): Promise<void> {
-  // First until V8 has compiled what is measured.
+  // Warm up the JIT.
   await writeAt(rate, keyOf, bench);
   await aWhile(1_000);
   await watchers.figures();
@@ -161,7 +174,7 @@ async function follow(
   await tell(`${what}, ${Math.round(written / seconds)} writes/s`, written * each, watchers, meter);
 }
 
-/** Prints what the watches were given since the last time. */
+/** Prints what the watches received since the previous report. */
 async function tell(
   what: string,
   expected: number,

@@ -1,4 +1,4 @@
-// What `npm run bench:run -- peers` asks of the systems.
+// The workloads of `npm run bench:run -- peers`.
 
 import type { Workload } from '../../src/cli/bench/load.js';
 
@@ -34,7 +34,7 @@ const usual: DataSet = {
 
 export const quickDataSets: readonly DataSet[] = [usual];
 
-/** For systems whose gets are not linearizable, or that have one kind of them. */
+/** For systems whose gets are not linearizable, or that have only one consistency level. */
 export const plainDataSets: readonly DataSet[] = [
   { keys: 100_000, workloads: workloads(['put', 'get'], [1, 64, 1_000]) },
 ];

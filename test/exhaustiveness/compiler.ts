@@ -1,22 +1,22 @@
-// The sources with some unions made larger, in memory only, and the files that do not compile then. All
-// members are added at once and the sources are checked once: what the compiler says of a place names the
-// member that the place does not know.
+// Extends unions in an in-memory copy of the sources, and reports the files that then fail to compile. All
+// members are added at once and compiled once, since each diagnostic names the unhandled member.
 
 import { posix } from 'node:path';
 import ts from 'typescript';
 
-/** A place where a member is added, and what is added there. */
+/** A member to add, and the declaration to add it to. */
 export interface Addition {
   readonly file: string;
-  /** A type or an interface, to which `member` is added; or a constant, to whose object or list it is. */
+  /** The type, interface, or constant object or array that receives `member`. */
   readonly name: string;
   readonly member: string;
-  /** What only this member says, so that it is found in what the compiler says. */
+  /** A string unique to this member, used to find it in diagnostics. */
   readonly marker: string;
 }
 
 /**
- * The files of src that do not compile with all `additions` made, from the root of the repository, by marker.
+ * The files of src that fail to compile with all `additions`, relative to the repository root and grouped by
+ * marker.
  */
 export function filesThatFail(root: string, additions: readonly Addition[]): Map<string, Set<string>> {
   const { config } = ts.readConfigFile(posix.join(root, 'tsconfig.json'), (path) => ts.sys.readFile(path));

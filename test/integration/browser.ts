@@ -1,5 +1,5 @@
-// Chromium without a window, for tests that look at a page: driven over its own debugging protocol, because
-// that is the only way to a width of 390 pixels. Started with a profile of its own, and ended by its process.
+// Drives headless Chromium for tests that inspect a page. It uses the DevTools protocol, the only way to get
+// a width of 390 pixels. The browser gets its own profile and is killed by pid.
 
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -10,11 +10,11 @@ import { WebSocket } from 'ws';
 import { until } from '../waiting.js';
 
 export interface PageView {
-  /** What a script says in the page, as JSON. */
+  /** Evaluates a script in the page, and returns its result as JSON. */
   evaluate(script: string): Promise<unknown>;
   /** PNG of the whole page. */
   screenshot(): Promise<Buffer>;
-  /** What the page complained about. */
+  /** The errors that the page reported. */
   readonly complaints: readonly string[];
 }
 
@@ -68,7 +68,7 @@ export class Browser {
     return new Browser(socket, end);
   }
 
-  /** Opens a page at a size, in the light or the dark. Resolves when it has loaded. */
+  /** Opens a page with the given size and colour scheme. Resolves when it has loaded. */
   async open(url: string, width: number, height: number, scheme: 'light' | 'dark'): Promise<PageView> {
     this.complaints.length = 0;
     const target = await this.send('Target.createTarget', { url: 'about:blank' });
@@ -130,7 +130,7 @@ export class Browser {
     if (message['method'] === 'Runtime.exceptionThrown' || message['method'] === 'Log.entryAdded') {
       this.complaints.push(words);
     }
-    // A page that is complete in itself asks for nothing but itself.
+    // A self-contained page requests no other resource.
     const request = message['params'] as { request?: { url?: string } } | undefined;
     const url = request?.request?.url ?? 'file:';
     if (message['method'] === 'Network.requestWillBeSent' && !/^(file|about|data):/.test(url)) {

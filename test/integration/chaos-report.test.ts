@@ -37,7 +37,7 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     [360, 'dark', 'hostile', hostileRun],
     [1_280, 'light', 'hostile', hostileRun],
   ] as const)(
-    '%i pixels, %s, %s: drawn, nothing beyond the edge, no complaint',
+    '%i pixels, %s, %s: renders without overflow or errors',
     async (width, scheme, name, part) => {
       const view = await browser.open(page(report(part)), width, 900, scheme);
       const found = await view.evaluate(`(() => {
@@ -66,7 +66,7 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     },
   );
 
-  test('zooms by button, by key and to a fault, and tells what is under the pointer', async () => {
+  test('zooms by button, by key and to a fault, and describes what is under the pointer', async () => {
     const view = await browser.open(page(report()), 1_280, 900, 'light');
     const picture = `document.getElementById('timeline').toDataURL()`;
     const settle = `new Promise((done) => {
@@ -96,7 +96,7 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     const fromNs = loadFromNs + 2e9;
     const [phase, ...phases] = evidence().phases;
     if (phase === undefined) throw new Error('there is a phase');
-    // Some 50 pixels: room for "term 2", not for a number of nine digits.
+    // About 50 pixels: enough for "term 2", but not for a nine-digit number.
     const short = { ...phase, term: 123_456_789, fromNs, toNs: fromNs + 4e8 };
     const narrow = fault({ kind: 'flapping', words: 'n1', fromNs, toNs: fromNs + 3e8 });
     const run = { faults: [narrow, fault()], phases: [short, ...phases] };

@@ -1,5 +1,5 @@
-// Mutants of TLS: a check is forgotten, at a door of a node, where it dials, or in a client. The simulator
-// has no handshakes, so each names a test on real sockets.
+// Mutants of TLS: each omits a check in a node's listener, in its dialer or in a client. The simulator has no
+// TLS handshakes, so each names a test on real sockets.
 
 import type { KillingTest, Mutant } from './mutant.js';
 
@@ -11,49 +11,49 @@ const ofClients = (name: string): KillingTest => ({ file: 'test/client/tls.test.
 export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS1',
-    name: 'what OpenSSL has found wrong with whoever comes is not looked at',
+    name: "OpenSSL's verification error for an inbound connection is ignored",
     test: ofNodes('is refused, in words: an expired one'),
     edits: [{ file: security, find: 'if (!socket.authorized)', replace: 'if (false)' }],
   },
   {
     id: 'TLS2',
-    name: 'clients need no certificate, whatever the cluster file says',
+    name: 'clients need no certificate, regardless of the cluster file',
     test: ofNodes('is refused, in words: a client without a certificate'),
     edits: [{ file: security, find: " && this.policy.clients === 'none'", replace: '' }],
   },
   {
     id: 'TLS3',
-    name: 'members need no certificate where clients need none',
+    name: 'members need no certificate when clients need none',
     test: ofNodes('also where clients need none'),
     edits: [{ file: security, find: "as === 'client' && ", replace: '' }],
   },
   {
     id: 'TLS4',
-    name: 'a node comes in as a client',
+    name: 'a node certificate is accepted as a client',
     test: ofNodes('is refused, in words: a node as a client'),
     edits: [{ file: security, find: "if (identity.kind !== 'user')", replace: 'if (false)' }],
   },
   {
     id: 'TLS5',
-    name: 'a user comes in as a member',
+    name: 'a user certificate is accepted as a member',
     test: ofNodes('is refused, in words: a user as a member'),
     edits: [{ file: security, find: "if (kind !== 'node')", replace: 'if (false)' }],
   },
   {
     id: 'TLS6',
-    name: 'a member may speak an old TLS',
+    name: 'a member may use an old TLS version',
     test: ofNodes('is refused, in words: an old protocol'),
     edits: [{ file: security, find: 'if (version !== memberVersion)', replace: 'if (false)' }],
   },
   {
     id: 'TLS7',
-    name: 'who was judged for one door goes through the other',
+    name: 'a connection verified for one role is admitted in the other',
     test: ofNodes('is refused, in words: a user at the door of members'),
     edits: [{ file: 'transport/listener.ts', find: 'proven?.as !== kind', replace: 'proven === undefined' }],
   },
   {
     id: 'TLS8',
-    name: 'whoever comes may be denied',
+    name: 'the deny list is not applied to inbound connections',
     test: ofNodes('is refused, in words: a denied one'),
     edits: [
       {
@@ -65,13 +65,13 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     id: 'TLS9',
-    name: 'a node gives tickets for sessions',
+    name: 'a node issues TLS session tickets',
     test: ofNodes('cannot resume a session as a member'),
     edits: [{ file: security, find: 'constants.SSL_OP_NO_TICKET | ', replace: '' }],
   },
   {
     id: 'TLS10',
-    name: 'a resumed session is let in',
+    name: 'a resumed TLS session is admitted',
     test: ofNodes('resumed all the same'),
     edits: [
       {
@@ -83,7 +83,7 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     id: 'TLS11',
-    name: 'an authority counts that was trusted when the handshake began',
+    name: 'a CA that was trusted only when the handshake began is accepted',
     test: ofNodes('that he has begun before'),
     edits: [
       {
@@ -95,31 +95,31 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     id: 'TLS12',
-    name: 'a node speaks before it has judged who answers',
+    name: 'a node sends data before it has verified the dialed peer',
     test: ofNodes('hears nothing of it: a node of another cluster'),
     edits: [{ file: security, find: 'this.judgeDialed(socket, peerId);', replace: '' }],
   },
   {
     id: 'TLS13',
-    name: 'what OpenSSL has found wrong with who answers a node is not looked at',
+    name: "OpenSSL's verification error for a dialed peer is ignored",
     test: ofNodes('hears nothing of it: an expired one'),
     edits: [{ file: security, find: 'rejectUnauthorized: true', replace: 'rejectUnauthorized: false' }],
   },
   {
     id: 'TLS14',
-    name: 'any node may answer for the one that is dialed',
+    name: "any node's certificate is accepted for the dialed peer",
     test: ofNodes('hears nothing of it: another node'),
     edits: [{ file: security, find: 'if (isNameOf(identity.name, peerId))', replace: 'if (true)' }],
   },
   {
     id: 'TLS15',
-    name: 'who answers a node is not held to the rules of members',
+    name: 'the rules for member certificates are not applied to a dialed peer',
     test: ofNodes('hears nothing of it: one that speaks another protocol'),
     edits: [{ file: security, find: '    checkMember(socket, leaf, identity);\n', replace: '' }],
   },
   {
     id: 'TLS16',
-    name: 'who answers a node may resume a session',
+    name: 'a dialed peer may resume a TLS session',
     test: ofNodes('by a session that was resumed'),
     edits: [
       {
@@ -131,31 +131,31 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     id: 'TLS17',
-    name: 'a node dials with the certificates of before',
+    name: 'a node dials with its old certificates after a reload',
     test: ofNodes('is dialed with the certificates that there are now'),
     edits: [{ file: security, find: 'this.dialing = undefined;', replace: '' }],
   },
   {
     id: 'TLS18',
-    name: 'who is denied stays connected',
+    name: 'a connection stays open after its certificate is denied',
     test: ofNodes('gets no further response: a name that is denied'),
     edits: [{ file: security, find: 'judge(leaf, rules, chain);', replace: '' }],
   },
   {
     id: 'TLS19',
-    name: 'who has lost his authority stays connected',
+    name: 'a connection stays open after its CA is removed',
     test: ofNodes('gets no further response: an authority that is gone'),
     edits: [{ file: security, find: 'return chain.isTrusted;', replace: 'return true;' }],
   },
   {
     id: 'TLS20',
-    name: 'who has no certificate stays connected when one is needed',
+    name: 'a connection without a certificate stays open once one is required',
     test: ofNodes('gets no further response: no certificate where one is needed now'),
     edits: [{ file: security, find: "return clients === 'none';", replace: 'return true;' }],
   },
   {
     id: 'TLS21',
-    name: 'links that a node has dialed are not judged again',
+    name: 'outbound links are not verified again',
     test: ofNodes('by a node that has dialed him'),
     edits: [
       {
@@ -167,19 +167,19 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     id: 'TLS22',
-    name: 'a client does not look at what OpenSSL has found wrong',
+    name: "a client ignores OpenSSL's verification error",
     test: ofClients('that has expired before it says a word'),
     edits: [{ file: client, find: 'rejectUnauthorized: true', replace: 'rejectUnauthorized: false' }],
   },
   {
     id: 'TLS23',
-    name: 'a client believes a node of any cluster',
+    name: 'a client trusts a node of any cluster',
     test: ofClients('of another cluster before it says a word'),
     edits: [{ file: client, find: 'const wanted = cluster ?? ', replace: 'const wanted = ' }],
   },
   {
     id: 'TLS24',
-    name: 'a client without a certificate believes a user',
+    name: 'a client without a certificate accepts a user certificate from a node',
     test: ofClients('refuses a user called localhost'),
     edits: [
       {
@@ -191,7 +191,7 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     id: 'TLS25',
-    name: 'a client without a certificate believes a node of any host',
+    name: 'a client without a certificate accepts a node certificate for any host',
     test: ofClients('refuses another host'),
     edits: [
       {
@@ -203,7 +203,7 @@ export const certificateMutants: readonly Mutant[] = [
   },
   {
     id: 'TLS26',
-    name: 'a client believes a resumed session',
+    name: 'a client trusts a resumed TLS session',
     test: ofClients('all the same proves nothing'),
     edits: [{ file: client, find: 'if (!socket.isSessionReused())', replace: 'if (true)' }],
   },

@@ -1,4 +1,5 @@
-// Mutants of compaction: of what is forgotten, what is removed, and a snapshot where records are missing.
+// Mutants of compaction: which history is dropped, which records are deleted, and snapshots of compacted
+// stores.
 
 import type { Mutant } from './mutant.js';
 
@@ -8,7 +9,7 @@ const removal = 'kv/removal.ts';
 export const compactionMutants: readonly Mutant[] = [
   {
     id: 'K1',
-    name: 'a key remembers the deletion that was compacted',
+    name: 'a key still refers to a compacted deletion',
     edits: [
       {
         file: change,
@@ -19,7 +20,7 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K2',
-    name: 'a key remembers the way to versions that were compacted',
+    name: 'a key still links to compacted versions',
     test: {
       file: 'test/kv/milestones.test.ts',
       name: 'names no way to what was compacted, which other replicas may not know any more',
@@ -34,7 +35,7 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K3',
-    name: 'history is removed through what was applied, durable or not',
+    name: 'history is removed up to the applied index, even if that is not durable',
     edits: [
       {
         file: 'kv/state-machine.ts',
@@ -45,7 +46,7 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K4',
-    name: 'what exists is removed with what it has superseded',
+    name: 'the current version is removed along with the versions it superseded',
     edits: [
       {
         file: removal,
@@ -56,7 +57,7 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K5',
-    name: 'a deletion is removed and its key lives again',
+    name: 'removing a tombstone resurrects its key',
     test: {
       file: 'test/kv/removal.test.ts',
       name: 'a deletion that is removed leaves the later one of the same key',
@@ -71,7 +72,7 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K6',
-    name: 'a snapshot goes on with another sender, whatever that one has removed',
+    name: 'a snapshot resumes from another sender regardless of what that sender has compacted',
     edits: [
       {
         file: 'kv/snapshot/staging.ts',
@@ -82,9 +83,8 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K7',
-    name: 'a node removes history while it sends it',
-    // No seed shows it: the snapshot begins anew when it cannot go on: that costs time, and nothing is
-    // wrong.
+    name: 'a node removes history while sending it',
+    // No seed detects this: a snapshot that cannot resume starts over, which only costs time.
     test: {
       file: 'test/server/store-writer.test.ts',
       name: 'is removed once that is durable, and nobody needs it',
@@ -99,7 +99,7 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K8',
-    name: 'what a crash has left of a batch stays in a staging store',
+    name: 'a partial batch left by a crash stays in the staging store',
     test: {
       file: 'test/kv/snapshot.test.ts',
       name: 'leaves nothing of a batch that a crash has torn and that its next sender has removed',
@@ -114,7 +114,7 @@ export const compactionMutants: readonly Mutant[] = [
   },
   {
     id: 'K9',
-    name: 'a slice of a removal hides the gaps in history beyond it',
+    name: 'one slice of a removal hides the gaps in history beyond it',
     test: {
       file: 'test/kv/removal.test.ts',
       name: 'a slice never lowers the revision through which history may be missing',

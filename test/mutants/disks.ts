@@ -1,4 +1,4 @@
-// Mutants of what lasts: the log, its recovery, the store's batches and what a start makes of them.
+// Mutants of durability: the log, its recovery, the store's batches and their handling at startup.
 
 import type { Mutant } from './mutant.js';
 
@@ -12,7 +12,7 @@ const spares = 'test/storage/wal-spares.test.ts';
 export const diskMutants: readonly Mutant[] = [
   {
     id: 'M5',
-    name: 'a failed fsync is taken for a good one',
+    name: 'a failed fsync is treated as successful',
     edits: [
       {
         file: writer,
@@ -23,7 +23,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'M24',
-    name: 'the applied index is written in a batch of its own, after the data',
+    name: 'the applied index is written in a separate batch, after the data',
     edits: [
       {
         file: 'server/replica/store-writer.ts',
@@ -40,7 +40,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'M24b',
-    name: 'the applied index is written in a batch of its own, before the data',
+    name: 'the applied index is written in a separate batch, before the data',
     edits: [
       {
         file: 'server/replica/store-writer.ts',
@@ -57,7 +57,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'M25',
-    name: 'after a start the entry at the applied index is applied again',
+    name: 'the entry at the applied index is applied again after a restart',
     test: {
       file: 'test/raft/limits.test.ts',
       name: 'entries read from disk are applied after a restart that kept no payloads',
@@ -77,7 +77,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'M28',
-    name: 'a damaged middle of the log is cut off like a torn tail',
+    name: 'corruption in the middle of the log is truncated like a torn tail',
     edits: [
       {
         file: recovery,
@@ -104,7 +104,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'M29',
-    name: "a new segment's folder is not synced",
+    name: 'the directory of a new segment is not synced',
     edits: [
       {
         file: segments,
@@ -115,7 +115,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'M29b',
-    name: "the first segment's folder is not synced",
+    name: 'the directory of the first segment is not synced',
     edits: [
       {
         file: segments,
@@ -158,9 +158,9 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'D4',
     name: 'the remains of a torn write are left in place',
-    // No seed shows it: the remains carry the number of the batch that is written over them next and not its
-    // chain: they are taken neither for it nor for a later one; zeros only keep them from being reported
-    // again (D4b does not write over them).
+    // No seed detects this. The remains have the number of the batch that overwrites them next but not its
+    // checksum chain, so they are mistaken for neither that batch nor a later one. Zeroing only stops them
+    // from being reported again. D4b does not overwrite them.
     test: {
       file: 'test/storage/wal-damage.test.ts',
       name: 'cuts off whatever garbage stands after the last batch, and says so',
@@ -169,7 +169,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D4b',
-    name: 'the log goes on behind the remains of a torn write',
+    name: 'the log continues after the remains of a torn write',
     edits: [
       { file: recovery, find: '      zeroFill(segment.file, from, to);\n', replace: '' },
       {
@@ -182,7 +182,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D5',
-    name: 'a segment gets its name before it is synced',
+    name: 'a segment is renamed before it is synced',
     edits: [
       {
         file: segments,
@@ -193,7 +193,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D6',
-    name: 'a layer is dropped before its batch is durable',
+    name: 'a memtable is dropped before its batch is durable',
     edits: [
       {
         file: 'server/replica/store-writer.ts',
@@ -210,7 +210,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D7',
-    name: 'a failed batch of the store is taken for a good one',
+    name: 'a failed store batch is treated as successful',
     test: {
       file: 'test/server/store-writer.test.ts',
       name: 'ends the node when a batch fails, and takes nothing of it for durable',
@@ -229,7 +229,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D8',
-    name: 'the store runs ahead of the own log',
+    name: "the store runs ahead of the node's log",
     edits: [
       {
         file: 'raft/apply.ts',
@@ -240,7 +240,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'M40',
-    name: 'batches of the store are not synced (in the model of the store)',
+    name: 'store batches are not synced (in the simulated store)',
     edits: [
       {
         file: 'sim/world/disk/store.ts',
@@ -264,7 +264,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D9',
-    name: 'a segment is used again without being zeroed',
+    name: 'a segment is reused without being zeroed',
     edits: [{ file: segments, find: 'overwriteWithZeros(made, next);', replace: 'next(undefined);' }],
     test: {
       file: spares,
@@ -273,7 +273,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D9b',
-    name: 'a segment that is used again gets its name before its zeros are synced',
+    name: 'a reused segment is renamed before its zeros are synced',
     edits: [
       { file: segments, find: 'overwriteWithZeros(made, next);', replace: 'next(undefined);' },
       {
@@ -291,7 +291,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D9c',
-    name: 'a segment is zeroed before the loss of its old name is durable',
+    name: 'a segment is zeroed before the removal of its old name is durable',
     edits: [
       {
         file: sealed,
@@ -305,7 +305,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D9d',
-    name: 'a read goes on in a segment that is used again',
+    name: 'a read continues in a segment that has been reused',
     edits: [
       { file: reader, find: ' || wanted <= this.index.baseIndex', replace: '' },
       {
@@ -319,13 +319,13 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'D9e',
-    name: 'spares keep their room on a disk that is nearly full',
+    name: 'spare segments are kept on a nearly full disk',
     edits: [{ file: segments, find: 'this.isRoomScarce ? 0 : ', replace: '' }],
     test: { file: spares, name: 'are given up, and kept again when there is room' },
   },
   {
     id: 'D9f',
-    name: 'a log that is short of segments on a full disk deletes those that it cuts off',
+    name: 'a log that lacks spare segments on a full disk deletes the segments it truncates',
     edits: [{ file: segments, find: ', readySegments - this.ready.length)', replace: ', 0)' }],
     test: { file: spares, name: 'let the log go on at once, on a disk that takes no new file' },
   },

@@ -1,4 +1,4 @@
-// Mutants of elections: terms, votes, pre-votes, who may lead.
+// Mutants of elections: terms, votes, pre-votes and leader eligibility.
 
 import type { Mutant } from './mutant.js';
 
@@ -8,7 +8,7 @@ const roles = 'raft/roles.ts';
 export const electionMutants: readonly Mutant[] = [
   {
     id: 'M1',
-    name: 'a vote leaves before it is on disk',
+    name: 'a vote is sent before it is durable',
     edits: [
       {
         file: election,
@@ -19,7 +19,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'M1b',
-    name: 'a candidate asks for votes before its own is on disk',
+    name: 'a candidate requests votes before its own vote is durable',
     edits: [
       {
         file: election,
@@ -30,7 +30,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'M4',
-    name: 'term and vote are two records, the vote comes with the next batch',
+    name: 'term and vote are separate records, and the vote is written with the next batch',
     edits: [
       {
         file: 'storage/wal/writer.ts',
@@ -64,7 +64,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'M8',
-    name: 'a vote looks at the last index only, not at the last term',
+    name: 'a voter compares only the last index, not the last term',
     edits: [
       {
         file: election,
@@ -94,7 +94,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'M20b',
-    name: 'a leader without a quorum goes on (no check-quorum)',
+    name: 'a leader without a quorum stays leader (no check-quorum)',
     edits: [
       {
         file: 'raft/heartbeat.ts',
@@ -116,7 +116,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'E2',
-    name: 'a leader whose disk hangs goes on',
+    name: 'a leader whose disk hangs stays leader',
     edits: [
       {
         file: 'raft/heartbeat.ts',
@@ -138,7 +138,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'E2e',
-    name: 'how slow the disks are is ignored',
+    name: 'disk latency is ignored',
     edits: [
       {
         file: roles,
@@ -149,7 +149,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'E2f',
-    name: 'a leader that was late itself judges before it has heard what arrived',
+    name: 'a stalled leader checks its quorum before processing the messages it received',
     edits: [
       {
         file: 'server/replica/loop.ts',
@@ -160,7 +160,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'E2g',
-    name: 'a disk hangs while a unit waits for what the log writes for itself',
+    name: "a disk counts as hung while a WAL write waits for the log's internal writes",
     edits: [
       {
         file: 'raft/raft.ts',
@@ -171,7 +171,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'E2b',
-    name: "rounds for reads put off the leader's timer",
+    name: "read confirmation rounds postpone the leader's timer",
     edits: [
       {
         file: 'raft/heartbeat.ts',
@@ -183,7 +183,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'E3',
-    name: 'a vote is granted though another candidate has it',
+    name: 'a vote is granted to a second candidate in the same term',
     edits: [
       {
         file: election,
@@ -205,7 +205,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     id: 'E5',
-    name: 'a refused pre-vote does not say the own term',
+    name: "a pre-vote rejection omits the voter's term",
     test: { file: 'test/raft/scenarios.test.ts', name: 'lagging-member.txt' },
     edits: [
       {

@@ -1,4 +1,4 @@
-// Mutants of format levels: what old software takes, and when a cluster is raised.
+// Mutants of format levels: what old software accepts, and when a cluster is upgraded.
 
 import type { Mutant } from './mutant.js';
 
@@ -18,7 +18,7 @@ export const formatLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'F2',
-    name: 'a cluster is formed at the level of the node that forms it',
+    name: 'a cluster bootstraps at the level of the node that bootstraps it',
     edits: [
       {
         file: 'server/life/forming.ts',
@@ -29,7 +29,7 @@ export const formatLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'F3',
-    name: 'a cluster is raised although a connected member does not know the level',
+    name: 'a cluster is upgraded although a connected member does not support the level',
     edits: [
       {
         file: raise,
@@ -40,7 +40,7 @@ export const formatLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'F4',
-    name: 'a cluster is raised although a member is not connected',
+    name: 'a cluster is upgraded although a member is not connected',
     edits: [
       {
         file: raise,
@@ -51,7 +51,7 @@ export const formatLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'F5',
-    name: 'the door takes what the level of the state does not know',
+    name: 'a request is accepted although the current format level does not support it',
     edits: [
       {
         file: 'server/front/level-check.ts',

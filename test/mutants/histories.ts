@@ -1,4 +1,4 @@
-// Mutants of what members do when they do not hold the same any more.
+// Mutants of how members handle diverged logs or states.
 
 import type { Mutant } from './mutant.js';
 
@@ -25,7 +25,7 @@ export const historyMutants: readonly Mutant[] = [
   },
   {
     id: 'H2',
-    name: 'a member that holds what the others have lost gives it up for what they have',
+    name: 'a member discards entries that the others have lost and adopts their log',
     edits: [
       {
         file: damage,
@@ -36,12 +36,12 @@ export const historyMutants: readonly Mutant[] = [
   },
   {
     id: 'H3',
-    name: 'a member whose state differs from that of a majority goes on',
+    name: "a member whose state differs from the majority's keeps running",
     edits: [{ file: comparison, find: '    host.diverged(difference);\n', replace: '' }],
   },
   {
     id: 'H4',
-    name: 'a member whose state differs starts again on the same state',
+    name: 'a diverged member restarts on the same state',
     edits: [
       {
         file: damage,
@@ -52,7 +52,7 @@ export const historyMutants: readonly Mutant[] = [
   },
   {
     id: 'H5',
-    name: 'states after different entries are compared',
+    name: 'states at different indexes are compared',
     edits: [
       {
         file: comparison,
@@ -64,8 +64,8 @@ export const historyMutants: readonly Mutant[] = [
   {
     id: 'H6',
     name: 'hashes are compared although the states are of different format levels',
-    // No seed shows it: no level has changed what the hash of a state is made of, so members of two levels
-    // have the same; and a level begins with an entry, which has an index of its own.
+    // No seed detects this. No level has changed the inputs of the state hash, so members at two levels
+    // compute the same one. Also, each level begins with an entry that has its own index.
     test: {
       file: 'test/server/hash-comparison.test.ts',
       name: 'hashes of another format level are not compared',
@@ -80,7 +80,7 @@ export const historyMutants: readonly Mutant[] = [
   },
   {
     id: 'H7',
-    name: 'a member goes on with a log that ends before what it acknowledged',
+    name: 'a member keeps running with a log that ends before entries it acknowledged',
     edits: [
       {
         file: 'server/replica/set-back.ts',

@@ -6,7 +6,7 @@ import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { Workshop } from './workshop.js';
 
-describe('the hunt', () => {
+describe('the mutation runner', () => {
   const workshop = new Workshop();
   afterAll(() => workshop.remove());
   const options = { workshop, firstSeed: 1, seedsMax: 100, onProgress: () => undefined };
@@ -18,7 +18,7 @@ describe('the hunt', () => {
     expect(violation).toBeDefined();
   });
 
-  test('does not kill a change that means nothing', async () => {
+  test('does not kill a change that has no effect', async () => {
     const edits = [{ file: 'raft/quorum.ts', find: 'let granted = 0;', replace: 'let granted = 0 + 0;' }];
     const { verdict, seeds } = await hunt({ id: 'X', name: 'nothing', edits }, { ...options, seedsMax: 1 });
     expect({ verdict, seeds }).toEqual({ verdict: 'survived', seeds: 1 });
@@ -33,7 +33,7 @@ describe('the hunt', () => {
     expect(words).toContain(other.name);
   });
 
-  test('says which mutant is stale', async () => {
+  test('reports which mutant is stale', async () => {
     const edits = [{ file: 'raft/quorum.ts', find: 'not there', replace: '' }];
     const { verdict, words } = await hunt({ id: 'X', name: 'nothing', edits }, options);
     expect(verdict).toBe('stale');

@@ -1,6 +1,7 @@
-// Hunts one mutant: runs its build in a child process, seed after seed, until a promise breaks, or the test
-// that it names. A kill counts only if the product as it is passes the same: otherwise that seed is a finding
-// about the product, or the simulator cries wolf, and the hunt goes on with the next one.
+// Tries to kill one mutant: runs the test that it names, or runs its build in a child process, seed after
+// seed, until an invariant is violated. A kill counts only if the unmutated build passes the same check.
+// Otherwise the seed shows a bug in the product or the simulator, and the search continues with the next
+// seed.
 
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -17,15 +18,15 @@ export interface Hunted {
   readonly verdict: Verdict;
   /** The seed that killed it. */
   readonly seed?: number;
-  /** The file of the test that did. */
+  /** The file of the test that killed it. */
   readonly test?: string;
   /** Seeds run, the killing one included. */
   readonly seeds: number;
-  /** The promise that broke first, or the name of the test; `hang` when a run did not come to its end. */
+  /** The first violated invariant, the name of the test, or `hang` if a run did not finish. */
   readonly violation?: string;
-  /** What it said; why it is stale or failed. */
+  /** The violation's message, or why the mutant is stale or failed. */
   readonly words?: string;
-  /** Seeds in which the product as it is breaks a promise, too. */
+  /** Seeds on which the unmutated build also violates an invariant. */
   readonly unsoundSeeds: readonly number[];
   readonly seconds: number;
 }
@@ -34,7 +35,7 @@ export interface HuntOptions {
   readonly workshop: Workshop;
   readonly firstSeed: number;
   readonly seedsMax: number;
-  /** Killed it once: is tried before all others. */
+  /** A seed that killed it before. It is tried first. */
   readonly knownSeed?: number | undefined;
   onProgress(mutant: Mutant, seeds: number): void;
 }
@@ -45,12 +46,12 @@ interface SeedReport {
 }
 
 const childPath = fileURLToPath(new URL('seeds.js', import.meta.url));
-/** A seed takes about a second; one that takes this long never ends. */
+/** A seed takes about a second, so one that takes this long has hung. */
 const seedPatienceMs = 180_000;
 
 const children = new Set<ChildProcess>();
 
-/** Whether the product as it is passes a seed or a test: many mutants are killed by the same. */
+/** Caches whether the unmutated build passes a seed or test, since many mutants share a killer. */
 const passes = new Map<string, Promise<boolean>>();
 
 function once(what: string, run: () => Promise<boolean>): Promise<boolean> {
@@ -59,7 +60,7 @@ function once(what: string, run: () => Promise<boolean>): Promise<boolean> {
   return passed;
 }
 
-/** Ends all hunts at once. */
+/** Kills all running child processes. */
 export function killHunts(): void {
   for (const child of children) child.kill('SIGKILL');
   killTests();
@@ -125,13 +126,16 @@ async function judgeByTest(mutant: Mutant, test: KillingTest): Promise<[Verdict,
   }
 }
 
-/** Whether the product as it is keeps every promise in the seed. */
+/** Whether the unmutated build satisfies every invariant on the seed. */
 async function isSound({ original }: Workshop, seed: number): Promise<boolean> {
   const report = await runSeeds(original, seed, 1, () => undefined);
   return report !== 'ended' && report !== undefined && report.violation === undefined;
 }
 
-/** The last report of a child that runs these seeds; `ended` when it ended without one, as when killed. */
+/**
+ * Runs the seeds in a child process and returns its last report, or `ended` if it exited without one (e.g. it
+ * was killed).
+ */
 function runSeeds(
   folder: string,
   first: number,

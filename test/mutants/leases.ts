@@ -1,5 +1,5 @@
-// Mutants of leases and guards: of how long a lease lives, for the cluster and for its client, and of who may
-// write under a lock.
+// Mutants of leases and guards: a lease's lifetime as seen by the cluster and by its client, and which writes
+// a lock permits.
 
 import type { Mutant } from './mutant.js';
 
@@ -29,7 +29,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'M33',
-    name: 'the expiry of a lease looks at the local clock',
+    name: 'lease expiry uses the local clock',
     edits: [
       {
         file: clusterClock,
@@ -51,7 +51,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'M34b',
-    name: 'time that is in a stamp is added once more',
+    name: 'time already included in a timestamp is added again',
     test: {
       file: 'test/server/cluster-clock.test.ts',
       name: 'a new leader adds how long it heard the last one after the newest stamp, and no more',
@@ -60,7 +60,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'M34c',
-    name: 'time from before a stamp arrived is added to it',
+    name: 'time that elapsed before a timestamp arrived is added to it',
     test: {
       file: 'test/server/cluster-clock.test.ts',
       name: 'a new leader adds how long it heard the last one after the newest stamp, and no more',
@@ -75,7 +75,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'M35',
-    name: 'a lock is released by key, whoever holds it',
+    name: 'a lock is released by key, regardless of its holder',
     test: {
       file: 'test/client/locks.test.ts',
       name: 'that is left late, by a stay that was over, is kept by the next stay of the same lease',
@@ -84,7 +84,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'Q1',
-    name: 'the loss of a lease is noticed only when it should be kept',
+    name: 'the loss of a lease is noticed only when its renewal is due',
     test: {
       file: 'test/client/leases.test.ts',
       name: 'is over for a client that stood still, before anything else tells it',
@@ -99,7 +99,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'Q2',
-    name: 'a lease is kept that has ended',
+    name: 'an ended lease can be renewed',
     test: {
       file: 'test/kv/leases.test.ts',
       name: 'a lease that is kept begins its time anew, and one that has ended is not kept',
@@ -114,7 +114,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'Q3',
-    name: 'a lease that is kept ends when it would have ended',
+    name: 'renewing a lease does not extend its deadline',
     edits: [
       {
         file: table,
@@ -125,7 +125,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'QP1',
-    name: 'a start forgets the deadlines in pages',
+    name: 'a restart loses the deadlines stored in pages',
     test: {
       file: 'test/kv/deadline-pages.test.ts',
       name: 'leases that are kept take a record for each page, and have their deadlines after a start',
@@ -143,7 +143,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'QP3',
-    name: 'the record of a lease has the deadline of whenever it is written',
+    name: 'a lease record stores the deadline as of the time it is written',
     test: {
       file: 'test/kv/deadline-pages.test.ts',
       name: 'records and their hash are the same wherever groups end and nodes start',
@@ -164,7 +164,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'G6',
-    name: 'a holder believes its monotonic clock alone',
+    name: 'a holder trusts only its monotonic clock',
     test: {
       file: 'test/client/fences.test.ts',
       name: 'a holder whose clock was suspended with it writes nothing more (Jepsen, etcd 3.4.3)',
@@ -173,7 +173,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'G1',
-    name: 'a guard asks whether somebody holds the lock, not who',
+    name: 'a guard checks that the lock is held, but not by whom',
     test: {
       file: 'test/kv/leases.test.ts',
       name: 'a guarded write is done while the lock has the holder that it names, and no other one',
@@ -188,7 +188,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'G2',
-    name: 'a guard is not looked at when the write is done',
+    name: 'a guard is not checked when the write is applied',
     test: {
       file: 'test/kv/leases.test.ts',
       name: 'a guarded write is done while the lock has the holder that it names, and no other one',
@@ -203,7 +203,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'G3',
-    name: 'tokens begin anew when a lock was free',
+    name: 'fencing tokens restart after a lock was free',
     test: {
       file: 'test/client/fences.test.ts',
       name: 'a token is larger than those before, also when the lock was free in between',
@@ -218,7 +218,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'G4',
-    name: 'a token belongs to the holder, not to its term',
+    name: 'a fencing token belongs to the holder, not to its term',
     test: {
       file: 'test/client/fences.test.ts',
       name: 'who has a lock again has another token, and the earlier one guards nothing',
@@ -233,7 +233,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     id: 'G5',
-    name: 'a guard is looked at first, and the write done afterwards',
+    name: 'a guard is checked in a separate step before the write',
     test: {
       file: 'test/client/fences.test.ts',
       name: 'no guarded write comes behind the end of its lock, however close the two are',

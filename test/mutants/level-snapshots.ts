@@ -1,4 +1,5 @@
-// Mutants of what keeps google/leveldb#320 away: the gate, pinned views, and the rebuild of older stores.
+// Mutants of the defences against google/leveldb#320: the gate, pinned views, and the rebuild of older
+// stores.
 
 import type { KillingTest, Mutant } from './mutant.js';
 

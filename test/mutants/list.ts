@@ -1,4 +1,4 @@
-// All mutants, and those that wait for their feature.
+// Lists all mutants, and those planned for features that do not exist yet.
 
 import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';

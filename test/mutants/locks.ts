@@ -1,4 +1,4 @@
-// Mutants of the recipes: who may take a lock or a job, and when a holder lets go.
+// Mutants of the recipes: when a lock or job may be taken, and when a holder releases it.
 
 import type { KillingTest, Mutant } from './mutant.js';
 
@@ -20,7 +20,7 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     id: 'LK2',
-    name: 'a sample of a long line counts as the whole line',
+    name: 'a sample of a long wait queue counts as the whole queue',
     test: keepsWaiting,
     edits: [
       { file: 'client/recipes/line.ts', find: 'isComplete: !more', replace: 'isComplete: more || true' },
@@ -48,7 +48,7 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     id: 'LK6',
-    name: 'a shared holder tells its client that nobody is before it',
+    name: 'a shared holder reports to its client that it has no predecessor',
     test: inWaiters('waits for shared holders that a shared waiter of its client has passed'),
     edits: [{ file: waiter, find: "if (mode !== 'shared')", replace: 'if (mode.length > 0)' }],
   },

@@ -1,4 +1,5 @@
-// Mutants of members that come and go: which configuration counts, whose vote, who may join and when.
+// Mutants of membership changes: which configuration is in effect, whose vote counts, and when a node may
+// join.
 
 import type { Mutant } from './mutant.js';
 
@@ -10,7 +11,7 @@ const clusterView = 'server/cluster/cluster-view.ts';
 export const memberMutants: readonly Mutant[] = [
   {
     id: 'M15',
-    name: 'a configuration change before a commit in the own term',
+    name: 'a leader changes the configuration before committing an entry in its term',
     test: {
       file: 'test/raft/membership.test.ts',
       name: 'a change waits for an entry of the own term to be committed (raft-dev, July 2015)',
@@ -36,7 +37,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'M17',
-    name: 'no rollback of a configuration that is truncated',
+    name: 'a truncated configuration is not rolled back',
     test: {
       file: 'test/raft/membership.test.ts',
       name: 'a change is undone when its entry is removed',
@@ -45,7 +46,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'M18',
-    name: 'one quorum of the union in a joint configuration',
+    name: 'a joint configuration uses a single quorum of the union',
     test: {
       file: 'test/raft/quorum.test.ts',
       name: 'of a joint configuration is one of each half: a majority of all together is none',
@@ -64,7 +65,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'M21',
-    name: 'a node that knows that it does not vote campaigns',
+    name: 'a node campaigns although it knows that it is not a voter',
     test: {
       file: 'test/raft/paper-elections.test.ts',
       name: '§4.2.1: a learner neither campaigns nor counts',
@@ -79,7 +80,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB1',
-    name: 'a vote is refused to a candidate outside the own configuration',
+    name: 'a voter rejects a candidate that is not in its configuration',
     test: {
       file: 'test/raft/paper-elections.test.ts',
       name: '§4.1: votes are given to who is in no configuration known here, or nobody might ever lead',
@@ -96,7 +97,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB2',
-    name: 'a member that refills itself waits for those who formed the cluster',
+    name: 'a member under repair waits for the original bootstrap members',
     edits: [
       {
         file: 'server/life/recovery-wait.ts',
@@ -107,7 +108,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB3',
-    name: 'a removal is believed before it is committed',
+    name: 'a removal takes effect on the removed node before it is committed',
     edits: [
       {
         file: clusterView,
@@ -129,12 +130,12 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB5',
-    name: 'the id of a removed node is used again',
+    name: 'the id of a removed node is reused',
     edits: [{ file: nextMembers, find: ' && !removed.includes(name);', replace: ';' }],
   },
   {
     id: 'MB6',
-    name: 'a token lets a second node in',
+    name: 'a join token admits a second node',
     test: {
       file: 'test/server/next-members.test.ts',
       name: 'gets the log first, under its name, and its token is used up',
@@ -149,7 +150,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB14',
-    name: 'a token is used up by an entry of its own, after the one that lets its node in',
+    name: 'a join token is consumed by a separate entry, after the one that adds its node',
     test: {
       file: 'test/server/member-changes.test.ts',
       name: 'is used up by the entry that lets its node in, whatever becomes of the leader then',
@@ -160,7 +161,7 @@ export const memberMutants: readonly Mutant[] = [
         find: 'usedTokens: token === undefined ? usedTokens : [...usedTokens, { ...token, nodeId }],',
         replace: 'usedTokens,',
       },
-      // The same change once more finds the node among the members, and only notes its token.
+      // Repeating the change finds that the node is already a member, and only records its token.
       {
         file: 'server/members/member-changes.ts',
         find: 'this.make(change, { caller, requestId, answer });',
@@ -170,7 +171,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB7',
-    name: 'a newcomer votes before it has caught up',
+    name: 'a joining learner votes before it has caught up',
     edits: [
       {
         file: 'server/members/newcomers.ts',
@@ -181,7 +182,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB8',
-    name: 'a new leader takes a dead member for one that it has heard',
+    name: 'a new leader counts a dead member as recently active',
     test: {
       file: 'test/sim/test-cluster-members.test.ts',
       name: 'a new leader counts on nobody that it has not heard from',
@@ -196,7 +197,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB9',
-    name: 'what the own log says of an address counts more than what members name',
+    name: 'an address in the local log overrides the one that members report',
     test: {
       file: 'test/server/addresses.test.ts',
       name: 'who joins dials the one that has taken a place, and not the one that had it',
@@ -211,7 +212,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB10',
-    name: 'a member that gets back what it had lost counts as one that votes',
+    name: 'a member that is recovering lost data counts as a voter',
     test: {
       file: 'test/server/next-members.test.ts',
       name: 'is not changed where no majority would be left',
@@ -226,7 +227,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB11',
-    name: 'who has moved unnoticed is heard for ever and never answered',
+    name: 'a member that moved unnoticed is heard from but never gets a response',
     test: {
       file: 'test/sim/members.test.ts',
       name: 'a node that is behind learns where a leader is that has moved twice meanwhile',
@@ -241,7 +242,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB13',
-    name: 'what is sent to a member that has moved goes on to where it was',
+    name: 'messages to a moved member still go to its old address',
     test: {
       file: 'test/sim/members.test.ts',
       name: 'a node that is behind learns where a leader is that has moved twice meanwhile',
@@ -250,7 +251,7 @@ export const memberMutants: readonly Mutant[] = [
   },
   {
     id: 'MB12',
-    name: 'a damaged one of two voters waits for more than half of them',
+    name: 'a corrupt node in a two-voter cluster waits for a majority of voters',
     test: {
       file: 'test/server/recovering.test.ts',
       name: 'needs half of an even number: one of two knows whom the two elected',

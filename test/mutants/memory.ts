@@ -1,4 +1,4 @@
-// Mutants of what is in memory of the state: the keys in use, and the groups on their way to the store.
+// Mutants of the in-memory state: the key cache, and the memtables waiting to be flushed to the store.
 
 import type { Mutant } from './mutant.js';
 
@@ -10,7 +10,7 @@ const heavyReads = 'test/server/heavy-reads.test.ts';
 export const memoryMutants: readonly Mutant[] = [
   {
     id: 'C1',
-    name: 'a value stays in memory when its key has another one',
+    name: 'a cached value survives an overwrite of its key',
     edits: [
       {
         file: knownKeys,
@@ -21,17 +21,17 @@ export const memoryMutants: readonly Mutant[] = [
   },
   {
     id: 'C2',
-    name: 'what was known of a key before a write stays known',
+    name: 'cached metadata of a key survives a write',
     edits: [{ file: layers, find: '    this.keys.set(version.key, version);\n', replace: '' }],
   },
   {
     id: 'C3',
-    name: 'a key that is not in the cache is looked for in the store, though a group has it',
+    name: 'a cache miss reads the store although a memtable has the key',
     edits: [{ file: layers, find: 'this.headInMemory(key) ?? ', replace: '' }],
   },
   {
     id: 'C4',
-    name: 'a group writes the first state that it has of a key, not the last',
+    name: 'a flush writes the first state of a key, not the last',
     edits: [
       {
         file: layer,
@@ -42,7 +42,7 @@ export const memoryMutants: readonly Mutant[] = [
   },
   {
     id: 'C5',
-    name: 'a key whose record was overwritten in the cache is still led to it',
+    name: 'a key still points to its cache record after that was overwritten',
     edits: [
       {
         file: knownKeys,
@@ -54,13 +54,13 @@ export const memoryMutants: readonly Mutant[] = [
   },
   {
     id: 'C6',
-    name: 'a state that needs more room in the cache leaves the one before it there',
+    name: 'a state that outgrows its cache record leaves the old state in the cache',
     edits: [{ file: knownKeys, find: '      slots[this.lastSlot + 1] = 0;\n', replace: '' }],
     test: { file: 'test/kv/known-keys.test.ts', name: 'whatever it tells of a key is the newest' },
   },
   {
     id: 'C7',
-    name: 'keys of the same hash are taken for one',
+    name: 'keys with the same hash are treated as equal',
     edits: [
       {
         file: knownKeys,
@@ -72,19 +72,19 @@ export const memoryMutants: readonly Mutant[] = [
   },
   {
     id: 'C7b',
-    name: 'a value that was fetched is kept for its key, though that was written meanwhile',
+    name: 'a fetched value is cached although its key was written during the fetch',
     edits: [{ file: layers, find: 'head?.modRevision === modRevision', replace: 'head !== undefined' }],
     test: { file: heavyReads, name: 'are not kept when their key was written while they were read' },
   },
   {
     id: 'C7c',
-    name: 'a read of the past gets the value that the cache has',
+    name: 'a historical read returns the cached value',
     edits: [{ file: 'kv/state-machine.ts', find: ' && record.modRevision <= at ?', replace: ' ?' }],
     test: { file: heavyReads, name: 'come from the cache the next time, at revisions that had them' },
   },
   {
     id: 'C8',
-    name: 'a reader is given a view into a block that later groups use again',
+    name: 'a reader gets a view into a block that later memtables reuse',
     edits: [
       {
         file: 'kv/records/version-record.ts',
@@ -99,7 +99,7 @@ export const memoryMutants: readonly Mutant[] = [
   },
   {
     id: 'C9',
-    name: 'parts that are set may take more than the budget of memory',
+    name: 'explicitly configured parts may exceed the memory budget',
     edits: [
       { file: 'server/config/memory-budget.ts', find: 'sumBytes > bounds.budgetBytes', replace: 'false' },
     ],

@@ -3,30 +3,30 @@
 
 import { findPassage } from './passage.js';
 
-/** A passage of a source file and what stands there instead. */
+/** A passage of a source file and its replacement. */
 export interface Edit {
-  /** Below `src`, for example `raft/election.ts`. */
+  /** Relative to `src`, for example `raft/election.ts`. */
   readonly file: string;
   /** Must occur in the file exactly once. Layout and comments may differ. */
   readonly find: string;
   readonly replace: string;
 }
 
-/** A test of the repository, which fails when the rule that the mutant breaks is broken. */
+/** A test that fails when the mutant is applied. */
 export interface KillingTest {
-  /** From the root, for example `test/raft/quorum.test.ts`. */
+  /** Relative to the repository root, for example `test/raft/quorum.test.ts`. */
   readonly file: string;
-  /** As the test is called in that file. */
+  /** The title of the test. */
   readonly name: string;
 }
 
 export interface Mutant {
-  /** `M1` .. `M40` as in the research, the others our own. */
+  /** A unique id, such as `M17`. */
   readonly id: string;
-  /** What is wrong, in a few words. */
+  /** A short description of the bug. */
   readonly name: string;
   readonly edits: readonly Edit[];
-  /** Kills it in place of a seed, where none shows it or one in many thousands does. */
+  /** The test that kills the mutant, if no seed does or only one in many thousands. */
   readonly test?: KillingTest;
 }
 
@@ -37,14 +37,14 @@ export interface LaterMutant {
   readonly feature: string;
 }
 
-/** The passage to be changed is not there, or not only there: the mutant must follow its source. */
+/** The passage is missing or occurs more than once, so the mutant must be updated to match the source. */
 export class StaleMutantError extends Error {
   override readonly name = 'StaleMutantError';
 }
 
 /**
- * The changed texts of the files that the mutant touches, by name. `read`: the text of a file below `src`.
- * Throws `StaleMutantError`.
+ * Returns the patched text of each file that the mutant touches, by name. `read` returns the text of a file
+ * under `src`. Throws `StaleMutantError`.
  */
 export function applyMutant(mutant: Mutant, read: (file: string) => string): Map<string, string> {
   const texts = new Map<string, string>();

@@ -13,12 +13,12 @@ describe('mutants', () => {
     for (const [file, text] of texts) expect(text).not.toBe(readSource(file));
   });
 
-  test('have ids of their own', () => {
+  test('have unique ids', () => {
     const ids = [...mutants, ...laterMutants].map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
   });
 
-  test('are each known to be found, by a seed or by a test', () => {
+  test('each have a known killing seed or test', () => {
     const known = JSON.parse(readFileSync(new URL('known-seeds.json', import.meta.url), 'utf8')) as object;
     const byTest = mutants.filter((mutant) => mutant.test !== undefined).map(({ id }) => id);
     expect([...Object.keys(known), ...byTest].sort()).toEqual(mutants.map(({ id }) => id).sort());
@@ -32,7 +32,7 @@ describe('mutants', () => {
     );
   });
 
-  test('that do not fit the source, or fit it twice, are stale', () => {
+  test('are stale if their passage is missing or occurs twice', () => {
     const mutant = (find: string): Mutant => ({
       id: 'X',
       name: 'x',

@@ -1,4 +1,4 @@
-// Mutants of whose sessions and leases are.
+// Mutants of the ownership of sessions and leases.
 
 import type { Mutant } from './mutant.js';
 
@@ -18,7 +18,7 @@ export const principalMutants: readonly Mutant[] = [
   },
   {
     id: 'U2',
-    name: 'a stranger refreshes a session',
+    name: 'another principal can refresh a session',
     edits: [{ file: sessions, find: "    if (verdict === 'DENIED') return undefined;\n", replace: '' }],
   },
   {
@@ -34,7 +34,7 @@ export const principalMutants: readonly Mutant[] = [
   },
   {
     id: 'U4',
-    name: 'the leader applies what it has proposed without the principals',
+    name: 'the leader applies its own proposals without their principals',
     edits: [
       {
         file: 'server/replica/applier.ts',

@@ -1,4 +1,4 @@
-// Mutants of leader leases, of what a client is promised by reads that ask nobody, and of whom it asks.
+// Mutants of leader leases, of the guarantees of local reads, and of read routing.
 
 import type { Mutant } from './mutant.js';
 
@@ -19,7 +19,7 @@ export const readLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'V1',
-    name: 'the lease is not looked at again before the answer leaves',
+    name: 'the lease is not checked again before the response is sent',
     test: {
       file: 'test/server/reads.test.ts',
       name: 'are read again by a round when it ended before the answer could leave',
@@ -34,12 +34,12 @@ export const readLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'V2',
-    name: 'a leader keeps its lease while it hands over',
+    name: 'a leader keeps its lease during a leadership transfer',
     edits: [{ file: lease, find: ' || role.hasHandedOver', replace: '' }],
   },
   {
     id: 'V3',
-    name: 'a member that was started again has promised nothing',
+    name: 'a restarted member forgets its lease acknowledgement',
     edits: [
       {
         file: 'raft/raft.ts',
@@ -50,7 +50,7 @@ export const readLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'V4',
-    name: 'the closed link to a leader that has a lease begins an election',
+    name: 'a closed link to a leader that holds a lease starts an election',
     edits: [
       { file: election, find: '  if (state.leaderLease) return;\n', replace: '' },
       { file: lease, find: 'return state.now < state.promisedUntilMs;', replace: 'return false;' },
@@ -58,7 +58,7 @@ export const readLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'V5',
-    name: 'a lease is believed to a clock that stood still',
+    name: 'a lease relies on a clock that was suspended',
     edits: [
       {
         file: 'server/replica/lease-guard.ts',
@@ -69,7 +69,7 @@ export const readLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'V6',
-    name: 'weaker reads go without what the client has seen',
+    name: 'weaker reads omit the latest revision that the client has seen',
     edits: [
       {
         file: 'client/engine/read-standing.ts',
@@ -80,7 +80,7 @@ export const readLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'V7',
-    name: 'a state that was new once is new enough for ever',
+    name: 'a state that was fresh once counts as fresh forever',
     edits: [
       {
         file: 'server/front/reads.ts',
@@ -91,7 +91,7 @@ export const readLevelMutants: readonly Mutant[] = [
   },
   {
     id: 'V8',
-    name: 'a follower is tried with a read before it has answered its ping',
+    name: 'a read is sent to a follower before it has responded to a ping',
     test: { file: 'test/client/read-route.test.ts', name: 'a node that has fallen silent is not tried' },
     edits: [
       { file: 'client/engine/liveness.ts', find: 'this.receivedAtMs > sinceMs', replace: 'sinceMs > 0' },

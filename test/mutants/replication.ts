@@ -1,4 +1,4 @@
-// Mutants of replication and commitment, and of reads, which stand on them.
+// Mutants of replication, commitment, and the reads that depend on them.
 
 import type { Mutant } from './mutant.js';
 
@@ -32,7 +32,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M9',
-    name: 'any append cuts off what follows it, matching or not',
+    name: 'every append truncates the entries after it, even if they match',
     edits: [
       {
         file: append,
@@ -43,7 +43,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M10',
-    name: "the leader's commit index is taken over beyond what was verified",
+    name: "the leader's commit index is adopted beyond the verified entries",
     test: {
       file: 'test/raft/paper-replication.test.ts',
       name: 'Figure 2: commits through min(leaderCommit, the last entry that the message verified)',
@@ -58,7 +58,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M10b',
-    name: 'a heartbeat tells the commit index beyond what matches',
+    name: 'a heartbeat carries a commit index beyond the match index',
     edits: [
       {
         file: heartbeat,
@@ -84,7 +84,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M11',
-    name: 'matchIndex moves by the answer to a heartbeat',
+    name: 'a heartbeat response advances matchIndex',
     edits: [
       {
         file: heartbeat,
@@ -97,7 +97,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M12',
-    name: 'reads do not wait for a commit in the own term',
+    name: 'reads do not wait for a commit in the current term',
     edits: [
       {
         file: 'raft/roles.ts',
@@ -108,7 +108,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M13',
-    name: 'a leader answers reads without asking a quorum',
+    name: 'a leader serves reads without confirming with a quorum',
     edits: [
       {
         file: 'raft/reads.ts',
@@ -119,7 +119,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M13b',
-    name: "a follower's read is answered without asking a quorum",
+    name: "a follower's read is served without confirming with a quorum",
     test: { file: 'test/raft/scenarios.test.ts', name: 'read-index-few-ask.txt' },
     edits: [
       {
@@ -131,7 +131,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'M37',
-    name: 'what was in flight on a link that broke is not sent again',
+    name: 'entries in flight on a broken link are not resent',
     edits: [
       {
         file: 'raft/raft.ts',
@@ -152,7 +152,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'R1',
-    name: 'the completion of an old append makes newer entries durable',
+    name: 'the completion of an old append marks newer entries as durable',
     test: { file: 'test/raft/scenarios.test.ts', name: 'aba-race.txt' },
     edits: [
       {
@@ -174,7 +174,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'R2',
-    name: 'reads join a round that was sent before they came',
+    name: 'reads join a confirmation round that was sent before they arrived',
     test: { file: 'test/raft/scenarios.test.ts', name: 'read-round-few.txt' },
     edits: [
       {
@@ -189,7 +189,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'R3',
-    name: 'an answer to one ReadIndex request stands for later ones too',
+    name: 'the response to one ReadIndex request also confirms later ones',
     test: {
       file: 'test/raft/reads.test.ts',
       name: 'an answer to an earlier process of this node confirms nothing that waits now',
@@ -204,7 +204,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'R4',
-    name: 'a ReadIndex answer commits what was not verified',
+    name: 'a ReadIndex response commits unverified entries',
     edits: [
       {
         file: 'raft/reads.ts',
@@ -237,10 +237,10 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'R7',
-    name: 'a promise of a term that is over is still sent when the disk is done',
-    // No seed shows it: a promise that was true when it was made and arrives late is what a slow network
-    // does, too: whoever voted since had the entry in its log then (R7b sends it as one of the present
-    // term).
+    name: 'an acknowledgement from a past term is still sent when its disk write completes',
+    // No seed detects this. An acknowledgement that was true when made and arrives late looks like a slow
+    // network, and any node that has voted since had the entry in its log then. R7b sends it with the current
+    // term.
     test: {
       file: 'test/server/loop.test.ts',
       name: 'an acknowledgement of a term that was over before the disk was done is not sent',
@@ -255,7 +255,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'R7b',
-    name: 'a promise is sent with the term of the moment in which the disk is done',
+    name: 'an acknowledgement carries the term at which its disk write completes',
     edits: [
       {
         file: 'server/replica/loop.ts',
@@ -266,7 +266,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     id: 'R8',
-    name: 'a promise does not wait for earlier units of the disk',
+    name: 'an acknowledgement does not wait for earlier WAL writes',
     edits: [
       {
         file: 'server/replica/loop.ts',

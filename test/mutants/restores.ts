@@ -1,10 +1,10 @@
-// Mutants of what is saved of a cluster that is lost, and of how another one begins with it.
+// Mutants of backing up a lost cluster and restoring it into a new one.
 
 import type { KillingTest, Mutant } from './mutant.js';
 
 const writer = 'kv/saved/writer.ts';
 const saved = (name: string): KillingTest => ({ file: 'test/kv/saved.test.ts', name });
-/** In this one a backup is restored. */
+/** A test that restores a backup. */
 const story: KillingTest = {
   file: 'test/sim/restored.test.ts',
   name: 'has what was saved, once, and everybody hears of it: seed 4',
@@ -18,7 +18,7 @@ const again: KillingTest = {
 export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR1',
-    name: 'a restored cluster goes on with the revisions of the lost one',
+    name: 'a restored cluster reuses the revisions of the lost one',
     test: saved('is loaded, and shows every revision as it was, however it is written'),
     edits: [
       {
@@ -30,13 +30,13 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR1b',
-    name: 'a second restore has the revisions of the first',
+    name: 'a second restore reuses the revisions of the first',
     test: saved('is above all that was written after an earlier restore, of whichever backup'),
     edits: [{ file: 'kv/revision-gaps.ts', find: ' + behindSeconds * revisionStep;', replace: ';' }],
   },
   {
     id: 'BR2',
-    name: 'a restored cluster has the time of the lost one, whose sessions may still count',
+    name: 'a restored cluster keeps the clock of the lost one, whose sessions may still be valid',
     test: saved('has no sessions and no leases; their keys are deleted, as of now, lease by lease'),
     edits: [
       {
@@ -48,13 +48,13 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR3',
-    name: 'a key that was written under a lease outlives it by a restore',
+    name: 'a leased key outlives its lease through a restore',
     test: saved('has no sessions and no leases; their keys are deleted, as of now, lease by lease'),
     edits: [{ file: writer, find: 'if (leaseId !== 0) this.attach(leaseId, key);', replace: '' }],
   },
   {
     id: 'BR4',
-    name: 'a restored cluster knows what was before the revisions that it begins with',
+    name: 'a restored cluster serves history from before its first revision',
     test: saved('lets nobody read what was before the first revision that it knows'),
     edits: [
       {
@@ -66,7 +66,7 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR5',
-    name: 'what waited for the lost cluster is sent to the restored one',
+    name: 'requests pending for the lost cluster are sent to the restored one',
     test: again,
     edits: [
       {
@@ -80,7 +80,7 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR6',
-    name: 'clients are not told which cluster the restored one comes from',
+    name: "clients are not notified of the restored cluster's origin",
     test: story,
     edits: [
       {
@@ -92,7 +92,7 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR7',
-    name: 'of a folder only what it knows to be committed is saved',
+    name: 'an offline backup saves only the entries known to be committed',
     test: {
       file: 'test/sim/restored.test.ts',
       name: 'has from its folders a write of which no disk knew that it was committed',
@@ -109,7 +109,7 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR8',
-    name: 'of several folders that one is taken which knows most to be committed',
+    name: 'the directory with the highest commit index is ranked best',
     test: {
       file: 'test/cli/backups.test.ts',
       name: 'the one with the newest last entry is the best: by its term, then by its index',
@@ -124,7 +124,7 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR9',
-    name: 'who is not taken in yet is turned away for good by who was',
+    name: 'a member permanently rejects a node that has not joined yet',
     test: {
       file: 'test/server/forming.test.ts',
       name: 'of a restored cluster only who began it turns away for good whom it may be about to take in',
@@ -139,13 +139,13 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR10',
-    name: 'a client keeps its session over a restore',
+    name: 'a client keeps its session across a restore',
     test: { file: 'test/sim/restored.test.ts', name: 'gets no write in a session of the lost one' },
     edits: [{ file: 'client/engine/engine.ts', find: 'this.sessions.forget();', replace: '' }],
   },
   {
     id: 'BR11',
-    name: 'every node that is given a backup begins a cluster',
+    name: 'every node that is given a backup bootstraps a cluster',
     test: {
       file: 'test/server/restore-start.test.ts',
       name: 'only the smallest id restores, wherever it is listed',
@@ -160,7 +160,7 @@ export const restoreMutants: readonly Mutant[] = [
   },
   {
     id: 'BR12',
-    name: 'a mirror leaves out the revision that follows on its record',
+    name: 'a mirror skips the revision after its recorded position',
     test: {
       file: 'test/cli/mirror.test.ts',
       name: 'under faults of both clusters nothing is skipped or written twice: seed 1',

@@ -1,12 +1,12 @@
-// npm run mutants: hunts every mutant and says which seed of the simulator killed it, or which test. Exit
-// code 1 when one survives or is stale, or when the product itself fails a seed; 2 for a wrong command line;
-// 130 when ended by Ctrl-C, with the table so far.
+// npm run mutants: runs every mutant and reports the simulator seed or test that killed it. Exits with 1 if a
+// mutant survives or is stale, or if the unmutated build fails a seed; with 2 for invalid arguments; and with
+// 130 on Ctrl-C, after printing the results so far.
 //
 //   npm run mutants -- [--only M6,M9] [--seeds 2000] [--first 1] [--workers 2] [--json] [--keep] [--anew]
 //
-// Each mutant meets the test that it names, or else first the seed that killed it last, as known-seeds.json
-// has it. `--keep` writes the seeds of this run there, `--anew` does without: to see how soon new seeds find
-// each.
+// Each mutant runs against the test that it names, or else starts with its seed from known-seeds.json.
+// `--keep` saves this run's seeds to that file. `--anew` ignores the file, to show how quickly new seeds kill
+// each mutant.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -20,7 +20,7 @@ import { Workshop } from './workshop.js';
 const values = readOptions();
 const chosen = choose(values.only);
 const knownPath = new URL('known-seeds.json', import.meta.url);
-/** By mutant, the seed that killed it. */
+/** The killing seed of each mutant. */
 const known = JSON.parse(readFileSync(knownPath, 'utf8')) as Record<string, number>;
 const results: Hunted[] = [];
 const hunting = new Map<string, number>();

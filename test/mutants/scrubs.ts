@@ -1,4 +1,4 @@
-// Mutants of what finds corruption, frees space and guards a data directory.
+// Mutants of corruption detection, space reclamation and data directory protection.
 
 import type { Mutant } from './mutant.js';
 

@@ -1,7 +1,7 @@
-// The child process of a mutant: runs seeds of the simulator in the folder it is given until a promise
-// breaks, and tells its parent after each. It ends when its parent does.
+// The child process for a mutant. Runs simulator seeds on the given build until an invariant is violated, and
+// reports to its parent after each seed. Exits when its parent does.
 //
-//   node seeds.js <folder of dist> <first seed> <number of seeds>
+//   node seeds.js <dist directory> <first seed> <number of seeds>
 
 import { setImmediate as turn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
@@ -18,7 +18,7 @@ const [{ planOf }, { runSimulation }] = await Promise.all([
 for (let seed = Number(first); seed < Number(first) + Number(count); seed++) {
   const violation = runOne(seed);
   process.send({ seed, violation });
-  // A message may come: that the parent is gone, most of all.
+  // Yield to the event loop, above all to notice that the parent has exited.
   await turn();
   if (violation !== undefined) break;
 }
@@ -29,7 +29,7 @@ function runOne(seed) {
     const [violation] = runSimulation(planOf(seed)).violations;
     return violation && { id: violation.id, where: violation.where, message: violation.message };
   } catch (error) {
-    // The simulator itself fell over: not a finding of a checker, but nothing that goes unnoticed either.
+    // The simulator itself threw. No checker found this, but it still counts as a detection.
     return { id: 'exception', where: 'simulator', message: String(error?.stack ?? error) };
   }
 }

@@ -1,4 +1,4 @@
-// Mutants of the state machine, of sessions and of the server around the core: what clients are told.
+// Mutants of the state machine, sessions and the server around the core, which affect responses to clients.
 
 import type { Mutant } from './mutant.js';
 
@@ -7,12 +7,12 @@ const sessions = 'kv/tables/sessions.ts';
 export const serviceMutants: readonly Mutant[] = [
   {
     id: 'M23',
-    name: 'a session does not know which sequences it has executed',
+    name: 'a session does not record which sequence numbers it has executed',
     edits: [{ file: sessions, find: '    if (outcome !== undefined) return outcome;\n', replace: '' }],
   },
   {
     id: 'M23b',
-    name: 'a sequence that was acknowledged is executed again',
+    name: 'an acknowledged sequence number is executed again',
     edits: [
       {
         file: sessions,
@@ -23,7 +23,7 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     id: 'M36',
-    name: 'sessions end in the order of a Map',
+    name: 'sessions expire in Map iteration order',
     edits: [
       {
         file: sessions,
@@ -34,10 +34,10 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     id: 'M38',
-    name: 'an expired timer is believed before received input is looked at',
-    // No seed shows it: a follower that asks too early is refused by members that hear the leader (M20 takes
-    // that away); a leader that slept that long is about to be replaced anyway: no promise breaks, a term is
-    // spent.
+    name: 'an expired timer is handled before received input',
+    // No seed detects this. Members that hear from the leader reject a follower that campaigns too early (M20
+    // removes that), and a leader that stalled so long is about to be replaced anyway. It costs a term but
+    // violates no invariant.
     test: {
       file: 'test/server/loop.test.ts',
       name: 'after a stall no election begins before what had arrived meanwhile was heard',
@@ -64,8 +64,8 @@ export const serviceMutants: readonly Mutant[] = [
   {
     id: 'S2',
     name: 'a proposal is matched with an entry by index only',
-    // No seed shows it: a node that stops leading gives up all that it proposed before it applies anything
-    // of the next leader; S3 takes that away.
+    // No seed detects this: a leader that steps down abandons its proposals before applying any entry of the
+    // next leader. S3 removes that.
     test: {
       file: 'test/server/requests.test.ts',
       name: 'a write whose index has the entry of another leader was lost, whatever came of that entry',
@@ -117,7 +117,7 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     id: 'S5',
-    name: 'linearizable reads are answered from the local state',
+    name: 'linearizable reads are served from the local state',
     edits: [
       {
         file: 'server/front/reads.ts',
@@ -128,7 +128,7 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     id: 'S6',
-    name: 'a condition is not judged',
+    name: 'a condition is not evaluated',
     edits: [
       {
         file: 'kv/operations/keys/put.ts',
@@ -139,7 +139,7 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     id: 'S7',
-    name: 'a write is answered when it is proposed',
+    name: 'a write is acknowledged when it is proposed',
     edits: [
       {
         file: 'raft/apply.ts',
@@ -150,7 +150,7 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     id: 'S8',
-    name: 'the cluster is formed without hearing from every member',
+    name: 'the cluster bootstraps without hearing from every member',
     edits: [
       {
         file: 'server/life/forming.ts',
@@ -161,7 +161,7 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     id: 'S9',
-    name: 'a write that is under way when the leadership ends is said to have had no effect',
+    name: 'a write in flight when leadership ends is reported as not applied',
     test: {
       file: 'test/server/requests.test.ts',
       name: 'a write that is in the log when the leadership ends may yet be done, any other one is not',

@@ -1,4 +1,4 @@
-// Mutants of sessions by slot: one client taken for another, and replicas that give different slots.
+// Mutants of session slots: one client is mistaken for another, or replicas assign different slots.
 
 import type { KillingTest, Mutant } from './mutant.js';
 
@@ -21,7 +21,7 @@ export const slotMutants: readonly Mutant[] = [
   },
   {
     id: 'SL2',
-    name: 'the part of the id that comes with a slot is not compared',
+    name: 'the id fragment sent with a slot is not compared',
     test: ofTable('with anything wrong is of no session: nothing is opened, changed or told'),
     edits: [{ file: slots, find: 'return isSameEpoch && isSameId;', replace: 'return isSameEpoch;' }],
   },
@@ -39,7 +39,7 @@ export const slotMutants: readonly Mutant[] = [
   },
   {
     id: 'SL4',
-    name: 'a closed session frees its slot again when it is forgotten, so that it is given twice',
+    name: 'a closed session frees its slot again when purged, so the slot is assigned twice',
     test: freeAgain,
     edits: [{ file: sessions, find: '    session.claim = undefined;\n', replace: '' }],
   },
@@ -69,7 +69,7 @@ export const slotMutants: readonly Mutant[] = [
   },
   {
     id: 'SL7',
-    name: 'sessions get slots below the format level of slots',
+    name: 'sessions get slots below the format level that introduced them',
     test: ofTable('changes nothing below it: hash and record are those that the version before has made'),
     edits: [
       {
@@ -81,7 +81,7 @@ export const slotMutants: readonly Mutant[] = [
   },
   {
     id: 'SL8',
-    name: 'a leader that has not applied the raise takes a command by slot',
+    name: 'a leader accepts a command by slot before it has applied the upgrade',
     test: {
       file: 'test/sim/thieves.test.ts',
       name: 'has a write by slot sent again as long as it has not applied the raise',
@@ -96,7 +96,7 @@ export const slotMutants: readonly Mutant[] = [
   },
   {
     id: 'SL9',
-    name: 'a client of an older version is told its slot',
+    name: 'an older client is sent its slot',
     test: {
       file: 'test/server/requests.test.ts',
       name: 'the slot of a session is told with an outcome of it, to who can read it and does not know it',

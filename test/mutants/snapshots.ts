@@ -1,4 +1,4 @@
-// Mutants of snapshots, of the log's beginning, and of members whose disk was damaged.
+// Mutants of snapshots, log truncation, and the repair of members with a corrupt disk.
 
 import type { Mutant } from './mutant.js';
 
@@ -22,7 +22,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'M26',
-    name: 'a snapshot over a conflicting tail is taken for one that is not needed',
+    name: 'a snapshot over a conflicting tail is treated as unnecessary',
     edits: [
       {
         file: install,
@@ -33,7 +33,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'M26b',
-    name: 'the log that a snapshot replaces is kept where it is longer',
+    name: 'the log that a snapshot replaces is kept if it is longer',
     edits: [
       {
         file: install,
@@ -51,7 +51,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'M27',
-    name: 'the log is cut to what is applied, before the store has it',
+    name: 'the log is truncated to the applied index before the store has persisted it',
     edits: [
       {
         file: 'server/space/log-retention.ts',
@@ -83,10 +83,10 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N1',
-    name: 'a snapshot is installed although the log holds what it ends with',
-    // No seed shows it: who sends the entry that a snapshot ends with says in the same message that it is
-    // committed, since it was before the sending began: the commit index decides already; N2 takes that
-    // away.
+    name: 'a snapshot is installed although the log contains its last entry',
+    // No seed detects this. The message that carries a snapshot's last entry also marks it as committed,
+    // since it was committed before the transfer began, so the commit index check suffices. N2 removes that
+    // check.
     test: { file: 'test/server/pair.test.ts', name: 'is refused when the log holds what it ends with' },
     edits: [
       {
@@ -98,7 +98,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N2',
-    name: 'a snapshot is installed although more is committed here, and entries are taken meanwhile',
+    name: 'a snapshot is installed behind the local commit index, while entries are still accepted',
     edits: [
       {
         file: install,
@@ -114,7 +114,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N3',
-    name: 'the new pair is in use before its log is made',
+    name: 'the new storage is activated before its log is created',
     edits: [
       {
         file: install,
@@ -153,7 +153,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N6',
-    name: 'as many chunks are answered before they are durable as come',
+    name: 'any number of chunks are acknowledged before they are durable',
     test: {
       file: 'test/server/snapshot-receiver.test.ts',
       name: 'chunks are answered when they come, but for some, and the last one when all is durable',
@@ -168,7 +168,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N7',
-    name: 'a sending goes on although a chunk was not written',
+    name: 'a transfer continues although a chunk was not written',
     edits: [
       {
         file: receiver,
@@ -181,9 +181,9 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N8',
-    name: 'a snapshot is used whatever its records add up to',
-    // No seed shows it: every record has a check of its own, which the sender looks at, a chunk has one on
-    // its way, and revisions without a gap leave none out; N8b takes the checks away.
+    name: 'a snapshot is used without verifying the hash of its records',
+    // No seed detects this. The sender verifies each record's checksum, each chunk has a checksum in transit,
+    // and gapless revisions prove that no record is missing. N8b removes the checksums.
     test: {
       file: 'test/kv/snapshot.test.ts',
       name: 'an end that is not what its records add up to, naming both hashes',
@@ -219,9 +219,9 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N9',
-    name: 'sessions of an earlier sending stay in the staging store',
-    // No seed shows it: a store whose tables do not have the hash of its applied record is not used, and is
-    // sent once more; N9b takes that away.
+    name: 'sessions from an earlier transfer stay in the staging store',
+    // No seed detects this: a store whose tables do not match the hash in its applied record is discarded and
+    // sent again. N9b removes that check.
     test: {
       file: 'test/kv/snapshot.test.ts',
       name: 'holds no sessions and no applied record when a snapshot begins',
@@ -236,7 +236,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N9b',
-    name: 'as N9, and a store is used whatever its tables add up to',
+    name: 'as N9, and a store is used without verifying the hash of its tables',
     edits: [
       {
         file: 'kv/snapshot/staging.ts',
@@ -252,7 +252,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N10',
-    name: 'segments are removed before the new beginning of the log is durable',
+    name: 'segments are removed before the new start of the log is durable',
     edits: [
       {
         file: 'storage/wal/wal.ts',
@@ -263,7 +263,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N11',
-    name: 'a member that catches up votes',
+    name: 'a member votes while it is catching up',
     edits: [
       {
         file: election,
@@ -279,7 +279,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N12',
-    name: 'a member that catches up stands for election',
+    name: 'a member campaigns while it is catching up',
     edits: [
       {
         file: 'raft/roles.ts',
@@ -290,7 +290,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N13',
-    name: 'a member that lost its log does not take over the term of the others',
+    name: 'a member that lost its log does not adopt the term of its peers',
     edits: [
       {
         file: rebuild,
@@ -312,7 +312,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N15',
-    name: 'a member that lost its log begins after hearing from one other',
+    name: 'a member that lost its log starts after hearing from only one peer',
     edits: [
       {
         file: recovering,
@@ -334,7 +334,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N17',
-    name: 'catching up is over when a leader is heard',
+    name: 'catch-up ends as soon as a leader makes contact',
     edits: [
       {
         file: 'server/replica/catch-up.ts',
@@ -345,7 +345,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N18',
-    name: 'a leader goes on from what a damaged member had acknowledged',
+    name: 'a leader relies on what a member acknowledged before its corruption',
     edits: [
       {
         file: 'server/life/life.ts',
@@ -356,7 +356,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N19b',
-    name: 'late messages of a member from before its damage are heard, on any link',
+    name: "delayed messages from before a member's corruption are accepted on any link",
     edits: [
       {
         file: 'server/peers/incarnations.ts',
@@ -377,7 +377,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N20',
-    name: 'the file that names the pair in use is not synced',
+    name: 'the file that names the active storage is not synced',
     edits: [
       {
         file: 'storage/folder/json-file.ts',
@@ -388,9 +388,9 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N21',
-    name: 'the folder of the file that names the pair in use is not synced',
-    // No seed shows it: the new log is opened before anything of the old pair is removed, and opening it
-    // syncs the folder; N21b takes that away.
+    name: 'the directory of the file that names the active storage is not synced',
+    // No seed detects this: the new log is opened before any of the old storage is removed, and opening it
+    // syncs the directory. N21b removes that sync.
     test: {
       file: 'test/storage/current.test.ts',
       name: 'is the old or the new after a power cut at any step of the change',
@@ -405,7 +405,7 @@ export const snapshotMutants: readonly Mutant[] = [
   },
   {
     id: 'N21b',
-    name: 'as N21, and opening a log does not sync the folder either',
+    name: 'as N21, and opening a log does not sync the directory either',
     test: {
       file: 'test/storage/current.test.ts',
       name: 'is the old or the new after a power cut at any step of the change',

@@ -1,5 +1,4 @@
-// Mutants of how members know each other: what somebody achieves who reaches a node and knows no secret, and
-// what a wrong bit does.
+// Mutants of peer authentication: what an attacker without the secret can do, and the effect of a bit flip.
 
 import type { Mutant } from './mutant.js';
 
@@ -19,7 +18,7 @@ export const strangerMutants: readonly Mutant[] = [
   },
   {
     id: 'P2',
-    name: 'both sides of a link prove the same, so that a proof can be given back',
+    name: 'both sides of a link send the same proof, so it can be reflected',
     edits: [
       {
         file: 'wire/peers/proof-input.ts',
@@ -35,7 +34,7 @@ export const strangerMutants: readonly Mutant[] = [
   },
   {
     id: 'P3',
-    name: 'a refusal tells the id of the cluster',
+    name: 'a rejection reveals the cluster id',
     test: { file: 'test/server/forming.test.ts', name: 'identity refuses a stranger' },
     edits: [
       {
@@ -47,7 +46,7 @@ export const strangerMutants: readonly Mutant[] = [
   },
   {
     id: 'P4',
-    name: 'a greeting that proves nothing replaces the link of a member',
+    name: 'an unauthenticated handshake replaces the link of a member',
     edits: [
       {
         file: peers,
@@ -61,7 +60,7 @@ export const strangerMutants: readonly Mutant[] = [
   },
   {
     id: 'P5',
-    name: 'messages are heard before their sender has proved himself',
+    name: 'messages are processed before their sender has authenticated',
     edits: [
       {
         file: peers,
@@ -76,7 +75,7 @@ export const strangerMutants: readonly Mutant[] = [
   },
   {
     id: 'P6',
-    name: 'a member says who it is before the other side has proved itself',
+    name: 'a member identifies itself before the other side has authenticated',
     edits: [
       {
         file: peers,
@@ -90,7 +89,7 @@ export const strangerMutants: readonly Mutant[] = [
   },
   {
     id: 'P7',
-    name: 'a term is followed however far it is above all that is known',
+    name: 'a term is adopted however far it exceeds all known terms',
     edits: [
       {
         file: peers,
@@ -101,12 +100,12 @@ export const strangerMutants: readonly Mutant[] = [
   },
   {
     id: 'P8',
-    name: 'the certificate of whoever comes is not compared with the name that he says',
+    name: 'the certificate of an inbound peer is not compared with the name it claims',
     edits: [{ file: peers, find: '    if (strange !== undefined) throw strange;\n', replace: '' }],
   },
   {
     id: 'P9',
-    name: 'whoever answers at the address of a member is greeted, whatever certificate he shows',
+    name: 'a node starts the handshake with any certificate at the address of a member',
     edits: [
       {
         file: peers,

@@ -1,5 +1,4 @@
-// Runs one test of the repository on the sources as they are, or with a mutant in them, in a process of its
-// own.
+// Runs one test in a child process, on the unchanged sources or with a mutant applied.
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +8,7 @@ import type { KillingTest } from './mutant.js';
 export type TestOutcome =
   { readonly kind: 'passed' | 'missing' } | { readonly kind: 'failed'; readonly words: string };
 
-/** What is looked at of vitest's report. */
+/** The fields of Vitest's report that are used. */
 interface Report {
   readonly testResults: readonly {
     readonly assertionResults: readonly { readonly status: string; readonly failureMessages: string[] }[];
@@ -21,18 +20,18 @@ const vitest = fileURLToPath(new URL('../../node_modules/vitest/vitest.mjs', imp
 
 const children = new Set<ChildProcess>();
 
-/** Ends all of them at once. */
+/** Kills all running test processes. */
 export function killTests(): void {
   for (const child of children) child.kill('SIGTERM');
 }
 
-/** `mutant`: the id of one in the list. */
+/** `mutant` is the id of the mutant to apply. */
 export async function runTest({ file, name }: KillingTest, mutant?: string): Promise<TestOutcome> {
   const config = 'test/mutants/vitest.config.ts';
   const pattern = `${name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}$`;
   const options = ['--config', config, '--reporter', 'json', '--silent', '--testNamePattern', pattern];
   const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_MUTANT: mutant });
-  // Without a report the process has said on stderr what was wrong.
+  // If there is no report, the process has printed the reason to stderr.
   const { testResults } = JSON.parse(output || '{ "testResults": [] }') as Report;
   const results = testResults.flatMap(({ assertionResults }) => assertionResults);
   const failure = results.find(({ status }) => status === 'failed');
@@ -40,7 +39,7 @@ export async function runTest({ file, name }: KillingTest, mutant?: string): Pro
   return { kind: results.some(({ status }) => status === 'passed') ? 'passed' : 'missing' };
 }
 
-/** All that the process says on stdout until it ends. */
+/** Runs a process to completion and returns its stdout. */
 function outputOf(command: string[], environment: Record<string, string | undefined>): Promise<string> {
   return new Promise((resolve) => {
     const child = spawn(process.execPath, command, {

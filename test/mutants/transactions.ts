@@ -1,4 +1,4 @@
-// Mutants of transactions: of what they write, and of what their steps are told.
+// Mutants of transactions: what they write, and the results of their steps.
 
 import type { Mutant } from './mutant.js';
 
@@ -9,7 +9,7 @@ const reading = 'kv/reading/transactions.ts';
 export const transactionMutants: readonly Mutant[] = [
   {
     id: 'T1',
-    name: 'each write of a transaction takes a revision of its own',
+    name: 'each write of a transaction gets its own revision',
     edits: [
       {
         file: rule,
@@ -20,7 +20,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     id: 'T2',
-    name: 'the steps of a transaction are told what was there after it',
+    name: 'the steps of a transaction return the state after the transaction',
     edits: [
       {
         file: reading,
@@ -31,7 +31,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     id: 'T3',
-    name: 'a compare that does not hold is passed over',
+    name: 'a failed compare is ignored',
     edits: [
       {
         file: plan,
@@ -42,7 +42,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     id: 'T4',
-    name: 'the way that a transaction took is not written with its session',
+    name: 'the branch that a transaction took is not stored with its session',
     test: {
       file: 'test/kv/transactions.test.ts',
       name: 'is recognised when it comes again, whatever its compares would say now',
@@ -57,7 +57,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     id: 'T5',
-    name: 'an increment that is sent again is done again',
+    name: 'a retried increment is applied twice',
     test: { file: 'test/kv/transactions.test.ts', name: 'that counts does so once, however often it comes' },
     edits: [
       {
@@ -76,7 +76,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     id: 'T7',
-    name: 'who reads a key of the past is shown what it is now',
+    name: 'a historical read returns the current value',
     edits: [
       {
         file: 'server/front/reads.ts',
@@ -87,7 +87,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     id: 'T8',
-    name: 'a transaction that only reads is shown what was before the last write',
+    name: 'a read-only transaction sees the state before the last write',
     edits: [
       {
         file: 'server/front/transaction-answers.ts',

@@ -1,4 +1,5 @@
-// Mutants of watches: of who is told what, from where on, and how a client goes on elsewhere.
+// Mutants of watches: which events are delivered, from which revision, and how a client resumes on another
+// node.
 
 import type { Mutant } from './mutant.js';
 
@@ -10,7 +11,7 @@ const subscription = 'client/watch/subscription.ts';
 export const watchMutants: readonly Mutant[] = [
   {
     id: 'M30',
-    name: 'a watch resumes at the revision it has',
+    name: 'a watch resumes at the revision it already has',
     edits: [
       {
         file: subscription,
@@ -32,7 +33,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'M32',
-    name: 'a progress notice before its events',
+    name: 'a progress notification is sent before its events',
     test: { file: 'test/server/watch-hub.test.ts', name: 'with small values' },
     edits: [
       {
@@ -44,7 +45,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W1',
-    name: 'what all have been told counts only after it was told',
+    name: 'the position of all watchers advances only after delivery',
     test: { file: 'test/server/watch-hub.test.ts', name: 'with small values' },
     edits: [
       { file: hub, find: 'this.liveThrough = found?.through ?? stateMachine.revision;', replace: '' },
@@ -62,17 +63,17 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W2',
-    name: 'a part of a revision that was told counts as all of it',
+    name: 'a partly delivered revision counts as fully delivered',
     edits: [{ file: bundle, find: 'sub: isWhole ? subMax : sub }', replace: 'sub: subMax }' }],
   },
   {
     id: 'W3',
-    name: 'a piece that is read for one is told to others from its beginning',
+    name: 'a history page read for one watcher is delivered to others from its start',
     edits: [{ file: hub, find: 'let at = bundle.indexBehind(progress.place);', replace: 'let at = 0;' }],
   },
   {
     id: 'W4',
-    name: 'history is told whatever compaction has taken out of it meanwhile',
+    name: 'history is delivered although compaction has since removed part of it',
     edits: [
       {
         file: 'kv/reading/revisions.ts',
@@ -83,7 +84,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W5',
-    name: 'whoever had no room for a piece of history counts as told',
+    name: 'a history page counts as delivered to a watcher whose buffer was full',
     edits: [
       {
         file: fromHistory,
@@ -94,7 +95,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W6',
-    name: 'a transaction comes in parts that do not say so',
+    name: 'a transaction is split into parts that are not marked as partial',
     edits: [
       {
         file: bundle,
@@ -105,7 +106,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W7',
-    name: 'a set of entries has no end',
+    name: 'a resync has no end marker',
     edits: [{ file: fromHistory, find: 'more: !isLast }', replace: 'more: true }' }],
   },
   {
@@ -121,7 +122,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W9',
-    name: 'a watch for revisions to come is told those before them',
+    name: 'a watch from a future revision receives earlier revisions',
     test: { file: 'test/server/watch-hub.test.ts', name: 'with small values' },
     edits: [
       { file: fromHistory, find: 'if (revision > liveThrough) {', replace: 'if (revision < 0) {' },
@@ -134,7 +135,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W10',
-    name: 'a watch stays with a node that cannot tell what is newest',
+    name: 'a watch stays on a node that cannot confirm the latest revision',
     edits: [{ file: subscription, find: "if (frame.state === 'stalled') this.move();", replace: '' }],
   },
   {
@@ -150,7 +151,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W12',
-    name: 'a watch begins behind what its node has, not behind what there is',
+    name: "a watch starts after the node's local revision, not the cluster's latest",
     test: {
       file: 'test/server/watch-hub.test.ts',
       name: 'a watch from now on begins at the read point, not at what its node had when it was opened',
@@ -165,7 +166,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     id: 'W13',
-    name: 'a set of entries that was cut off is gone on with as history',
+    name: 'an interrupted resync is resumed as history',
     test: { file: 'test/client/watch.test.ts', name: 'goes on with what there is, where history is gone' },
     edits: [
       {

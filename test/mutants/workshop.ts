@@ -1,5 +1,5 @@
-// Where mutants are made: a temporary folder with a copy of the built product, and for each mutant one more
-// with its files changed. Nothing outside that folder is written. It is removed in the end, whatever happens.
+// Builds mutants in a temporary directory, which holds one copy of the unmutated build and one patched copy
+// per mutant. Nothing outside it is written, and it is always removed at the end.
 
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,23 +10,23 @@ import { applyMutant, type Mutant } from './mutant.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** The text of a file below `src`. */
+/** The text of a file under `src`. */
 export function readSource(file: string): string {
   return readFileSync(join(root, 'src', file), 'utf8');
 }
 
 export class Workshop {
   readonly folder: string;
-  /** The product as it is. */
+  /** The directory of the unmutated build. */
   readonly original: string;
 
-  /** Copies `dist`, which must be the build of `src` as it is. */
+  /** Copies `dist`, which must be up to date with `src`. */
   constructor() {
     this.folder = mkdtempSync(join(tmpdir(), 'kvorum-mutants-'));
     process.on('exit', () => this.remove());
     this.original = join(this.folder, 'original');
     mkdirSync(this.original);
-    // Found from the copies as it is from the original.
+    // Lets the copies resolve the same dependencies as the original.
     symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'));
     writeFileSync(join(this.folder, 'package.json'), '{ "type": "module" }\n');
     cpSync(join(root, 'dist'), this.original, {
@@ -35,7 +35,7 @@ export class Workshop {
     });
   }
 
-  /** A folder with the mutant's build. Throws `StaleMutantError`. */
+  /** Builds the mutant and returns its directory. Throws `StaleMutantError`. */
   make(mutant: Mutant): string {
     const texts = applyMutant(mutant, readSource);
     const folder = join(this.folder, mutant.id);
@@ -48,7 +48,7 @@ export class Workshop {
     return folder;
   }
 
-  /** Forgets a mutant's build. */
+  /** Deletes a mutant's build. */
   discard(mutant: Mutant): void {
     rmSync(join(this.folder, mutant.id), { recursive: true, force: true });
   }

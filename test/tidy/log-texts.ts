@@ -1,12 +1,12 @@
-// The simulator and chaos go by the events of a node, never by the words of its log: those are for people,
-// and whoever edits a line must not disarm a fault by it.
+// The simulator and the chaos harness must branch on a node's events, never on its log text. Otherwise
+// rewording a message could silently disable a fault.
 
 import ts from 'typescript';
 import { place, visit, type Source } from './sources.js';
 
 const folders = ['src/sim/', 'src/chaos/', 'src/cli/chaos/', 'src/cli/sim/'];
 
-/** How text from a log is called. */
+/** Identifiers that hold log text. */
 const texts = new Set(['message', 'msg', 'lastLine', 'logLine', 'line']);
 const searches = new Set(['startsWith', 'endsWith', 'includes', 'indexOf', 'match', 'search']);
 const comparisons = new Set([
@@ -14,7 +14,7 @@ const comparisons = new Set([
   ts.SyntaxKind.ExclamationEqualsEqualsToken,
 ]);
 
-/** Places that search the text of a line or an error, or compare it with words. */
+/** Finds code that searches the text of a log line or error, or compares it with a literal. */
 export function checkLogTexts(sources: readonly Source[]): string[] {
   const complaints: string[] = [];
   for (const source of sources.filter(({ path }) => folders.some((folder) => path.startsWith(folder)))) {
@@ -27,7 +27,7 @@ export function checkLogTexts(sources: readonly Source[]): string[] {
   return complaints;
 }
 
-/** The text that a call looks into: `text.startsWith(…)`, `/…/.test(text)`. */
+/** The text that a call searches, as in `text.startsWith(…)` or `/…/.test(text)`. */
 function searchedBy(node: ts.Node): ts.Expression | undefined {
   if (!ts.isCallExpression(node) || !ts.isPropertyAccessExpression(node.expression)) return undefined;
   const { expression, name } = node.expression;

@@ -3,13 +3,13 @@
 import { posix } from 'node:path';
 import { importsOf, target, type Source } from './sources.js';
 
-/** A text file of the repository that is no source: a README. */
+/** A text file that is not source code, such as a README. */
 export interface Page {
   readonly path: string;
   readonly text: string;
 }
 
-/** Files of src that import each other in a circle, imports of types included; each circle once. */
+/** Reports each import cycle among the files of src once. Type imports count. */
 export function checkCircles(sources: readonly Source[]): string[] {
   const own = sources.filter(({ path }) => path.startsWith('src/'));
   const paths = new Set(own.map(({ path }) => path));
@@ -72,10 +72,10 @@ function cyclesIn(nextOf: ReadonlyMap<string, Iterable<string>>): string[][] {
 }
 
 /**
- * Paths that a page or a comment of the sources names and that do not exist. A path is written from `src`,
- * from the root of the repository or from a folder around the file that names it, with its ending; a name
- * alone may be that of one file further down. The tables of files of a README leave `.ts` out. `existing`:
- * all files and folders, from the root.
+ * Finds paths in pages and source comments that do not exist. A path includes its extension and is relative
+ * to `src`, the repository root, or an ancestor directory of the file that mentions it. A bare name may refer
+ * to a file in a subdirectory. File tables in a README omit `.ts`. `existing` holds all files and
+ * directories, relative to the root.
  */
 export function checkPaths(texts: readonly Page[], existing: ReadonlySet<string>): string[] {
   return texts.flatMap(({ path, text }) => {
@@ -100,7 +100,7 @@ export function checkPaths(texts: readonly Page[], existing: ReadonlySet<string>
 
 const fileName = /(?<![\w/.@*<-])(?:[\w-]+\/)*[\w-]+(?:\.[\w-]+)?\.ts(?![\w/-])/g;
 
-/** The folder of a file, all around it, and `src`. */
+/** The directory of a file, its ancestors, and `src`. */
 function basesOf(path: string): string[] {
   const bases = ['src'];
   for (let folder = posix.dirname(path); ; folder = posix.dirname(folder)) {
@@ -109,7 +109,7 @@ function basesOf(path: string): string[] {
   }
 }
 
-/** What stands between backticks, has a slash and begins with a folder of src. */
+/** Backticked text that contains a slash and starts with a directory of src. */
 function pathsInCode(line: string, existing: ReadonlySet<string>): string[] {
   return [...line.matchAll(/`([\w-]+(?:\/[\w-]+)+)\/?`/g)]
     .map(([, name]) => name ?? '')

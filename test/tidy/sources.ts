@@ -1,4 +1,4 @@
-// The files that the rules of the house are about, parsed, and what they import.
+// Parses the files that the repository's rules apply to, and lists their imports.
 
 import { readFileSync, readdirSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -8,7 +8,7 @@ import ts from 'typescript';
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 
 export interface Source {
-  /** From the root of the repository, with `/`. */
+  /** Relative to the repository root, with `/` as the separator. */
   readonly path: string;
   readonly text: string;
   readonly tree: ts.SourceFile;

@@ -10,7 +10,7 @@ const openSwitches = {
   'src/server/config/cluster-file.ts': "zod's kinds of issues: what is not told apart has zod's own words",
 };
 
-test('decides by kinds so that a new kind does not compile', () => {
+test('every branch on a kind fails to compile when a kind is added', () => {
   const nameOf = ({ fileName }: ts.SourceFile): string | undefined =>
     fileName.startsWith(`${root}src/`) ? fileName.slice(root.length) : undefined;
   expect(checkSwitches(createSourceProgram(root), nameOf, openSwitches)).toEqual([]);
@@ -35,7 +35,7 @@ describe('the check', () => {
     ["if (x.kind === 'a') use(1); else if (x.kind === 'b') use(2); else use(3);", '3 branches by x.kind'],
     ["{ if (x.kind === 'a') use(); if (x.kind === 'b') use(); if (x.kind === 'c') use(); }", '3 branches'],
     ["use(x.kind === 'a' ? 1 : x.kind === 'b' ? 2 : 3);", '3 branches by x.kind'],
-  ])('deciding by kinds: %s', (code, words) => {
+  ])('reports %s', (code, words) => {
     expect(aboutSwitches(code)).toHaveLength(1);
     expect(aboutSwitches(code)[0]).toContain(words);
   });
@@ -45,7 +45,7 @@ describe('the check', () => {
     "switch (words) { case 'a': use(); break; default: use(); }",
     "if (x.kind === 'a') use(1); else use(2);",
     "if (words === 'a') use(1); else if (words === 'b') use(2); else use(3);",
-  ])('and let pass %s', (code) => {
+  ])('allows %s', (code) => {
     expect(aboutSwitches(code)).toEqual([]);
   });
 });

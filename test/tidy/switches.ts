@@ -1,18 +1,18 @@
-// Whoever decides by the kind of a thing must be found when a kind is added: every `switch` over a union of
-// words or numbers ends in `default` with `assertNever`, and nobody decides by a chain of three or more
-// comparisons instead, which would send a new kind down its last branch. Types come from the compiler.
+// Checks that adding a kind to a union breaks compilation wherever code branches on it. Every `switch` over a
+// union of literals must end in a `default` with `assertNever`. Chains of three or more comparisons are
+// banned, because a new kind would fall into the last branch. Types come from the compiler.
 
 import { posix } from 'node:path';
 import ts from 'typescript';
 
-/** A program over the sources in `root`, as the build makes it. */
+/** A TypeScript program over the sources in `root`, with the build's settings. */
 export function createSourceProgram(root: string): ts.Program {
   const { config } = ts.readConfigFile(posix.join(root, 'tsconfig.json'), (path) => ts.sys.readFile(path));
   const { options, fileNames } = ts.parseJsonConfigFileContent(config, ts.sys, root);
   return ts.createProgram(fileNames, { ...options, noEmit: true });
 }
 
-/** A program over one made-up file, without any library. */
+/** A TypeScript program over one synthetic file, without any library. */
 export function createProgramOf(path: string, code: string): ts.Program {
   const file = ts.createSourceFile(path, code, ts.ScriptTarget.ES2022, true);
   const host: ts.CompilerHost = {
@@ -26,8 +26,8 @@ export function createProgramOf(path: string, code: string): ts.Program {
 }
 
 /**
- * Complaints about the files of `program` whose path `nameOf` gives; `undefined` leaves a file out. `open`:
- * files with a switch over a union that is not kvorum's, or truly open, and why.
+ * Returns the violations in `program`. `nameOf` gives a file's path, or `undefined` to skip it. `open` lists,
+ * with reasons, the files that switch over an external or open-ended union.
  */
 export function checkSwitches(
   program: ts.Program,
@@ -69,7 +69,7 @@ function checkSwitch(
 
 interface Chain {
   readonly conditions: readonly ts.Expression[];
-  /** Whether all other kinds go down a last branch. */
+  /** Whether a final branch catches all other kinds. */
   readonly hasRest: boolean;
 }
 
@@ -129,7 +129,7 @@ function checkChain(
   }
 }
 
-/** `subject === 'word'` in a condition, alone or as the first part of it joined by `&&`. */
+/** Matches `subject === 'literal'` as a whole condition, or as the first operand of `&&`. */
 function comparisonIn(condition: ts.Expression): { subject: ts.Expression; word: string } | undefined {
   const node = withoutParentheses(condition);
   if (!ts.isBinaryExpression(node)) return undefined;
@@ -138,7 +138,7 @@ function comparisonIn(condition: ts.Expression): { subject: ts.Expression; word:
   return ts.isStringLiteral(node.right) ? { subject: node.left, word: node.right.text } : undefined;
 }
 
-/** Whether the type is one word or number, or a union of nothing else (`undefined` may be among them). */
+/** Whether the type is a string or number literal, or a union of only those and `undefined`. */
 function isOfLiterals(type: ts.Type): boolean {
   const parts = type.isUnion() ? type.types : [type];
   const nothing = ts.TypeFlags.Undefined | ts.TypeFlags.Null;

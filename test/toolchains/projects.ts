@@ -1,15 +1,15 @@
-// Small projects as users have them, each with one toolchain and the settings that it needs. The table of
+// Small sample projects, one per toolchain, with the settings that each needs. The table in
 // docs/toolchains.md has one row for each name here.
 
 export interface Project {
-  /** As in the first column of the page. */
+  /** The name in the first column of that table. */
   readonly name: string;
   readonly files: Readonly<Record<string, string>>;
-  /** One after the other, in the project's folder; programs are those of the installed packages. */
+  /** Run in order in the project directory. Programs come from the installed packages. */
   readonly commands: readonly (readonly string[])[];
 }
 
-/** What every project must be able to do. JavaScript and, under `strict`, TypeScript. */
+/** Code that every project must run. It is valid JavaScript and valid strict TypeScript. */
 const imports = `
 import { connect, ConflictError } from 'kvorum';
 import { testCluster } from 'kvorum/testing';
@@ -118,7 +118,7 @@ export const projects: readonly Project[] = [
   {
     name: 'jest, CommonJS',
     files: {
-      // As in a project whose other tests are about pages.
+      // Overrides the environment, as in a project whose other tests use the DOM.
       'service.test.ts': `/** @jest-environment node */${jestTest}`,
       'jest.config.cjs': jestConfig({
         testEnvironment: 'jsdom',

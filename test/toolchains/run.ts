@@ -1,5 +1,5 @@
-// npm run test:toolchains: installs the packed package into small projects, one for each toolchain, and runs
-// them. Needs the registry, so it is no part of `npm test`.
+// npm run test:toolchains: installs the packed package into one small project per toolchain, and runs each.
+// It needs the npm registry, so it is not part of `npm test`.
 //
 //   npm run test:toolchains -- [part of a name]
 

@@ -1,7 +1,7 @@
-// npm run test:runtimes: the tests on other versions of Node, and a client's work on Bun and Deno. All of
-// them come from packages of the registry that hold them prebuilt, so it is no part of `npm test`.
+// npm run test:runtimes: runs the tests on other Node versions, and a client on Bun and Deno. The runtimes
+// come prebuilt from the npm registry, so this is not part of `npm test`.
 //
-//   npm run test:runtimes -- [folders and files of tests; all when none is named]
+//   npm run test:runtimes -- [test directories and files; all by default]
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
-// A temporary folder in which programs from the registry are installed and run, beside a cluster to speak to.
+// A temporary directory for installing and running programs from the npm registry, with a cluster for them to
+// use.
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +16,7 @@ const programMsMax = 15 * 60_000;
 
 export interface Outcome {
   readonly name: string;
-  /** What it wrote, when it failed. */
+  /** The output, if it failed. */
   readonly complaint?: string;
 }
 
@@ -24,8 +25,8 @@ export class Workplace {
   private environment = process.env;
 
   /**
-   * Installs packages by what npm takes as their names, and prints which versions these were. No install
-   * script runs: what is prebuilt must do.
+   * Installs npm packages and prints their versions. Install scripts are disabled, so prebuilt binaries must
+   * suffice.
    */
   async install(packages: readonly string[]): Promise<void> {
     console.error(`installing ${packages.join(', ')}`);
@@ -49,20 +50,20 @@ export class Workplace {
     return join(this.folder, Object.values(packed)[0]?.filename ?? '');
   }
 
-  /** Starts three nodes; what is run from then on finds them in KVORUM_ENDPOINTS. */
+  /** Starts three nodes. Programs run afterwards find them in KVORUM_ENDPOINTS. */
   async startCluster(): Promise<void> {
     const { cluster } = await startCluster();
     this.environment = { ...this.environment, KVORUM_ENDPOINTS: cluster.endpoints.join(',') };
   }
 
-  /** What the program wrote to stdout. Throws with all that it wrote when it fails. */
+  /** Runs a program and returns its stdout. On failure, throws with all of its output. */
   async run([program = '', ...parts]: readonly string[], cwd: string): Promise<string> {
     const options = { cwd, env: this.environment, timeout: programMsMax, maxBuffer: 64 * 1_048_576 };
     const { stdout } = await execute(program, parts, options);
     return stdout;
   }
 
-  /** Runs a program of the repository for all to see, with the programs of `folder` before all others. */
+  /** Runs a program in the repository with its output visible, and with `folder` first on PATH. */
   async show([program = '', ...parts]: readonly string[], folder: string): Promise<void> {
     const path = [folder, process.env['PATH']].join(delimiter);
     const options = { cwd: repository, env: { ...process.env, PATH: path }, stdio: 'inherit' } as const;
@@ -70,7 +71,7 @@ export class Workplace {
     if (code !== 0) throw new Error(`ended with ${code}`);
   }
 
-  /** Runs `work` and notes how it ended. */
+  /** Runs `work` and records its outcome. */
   async attempt(name: string, work: () => Promise<unknown>): Promise<Outcome> {
     try {
       await work();
@@ -84,7 +85,7 @@ export class Workplace {
   }
 }
 
-/** Ends the workplace and its cluster, and the process with 1 when something failed. */
+/** Cleans up the directory and the cluster, and exits with 1 if anything failed. */
 export async function finish(outcomes: readonly Outcome[]): Promise<void> {
   for (const { name, complaint } of outcomes) {
     if (complaint !== undefined) console.error(`\n--- ${name}\n${complaint}`);

@@ -1,14 +1,14 @@
-// Calls that need a format level: each must be refused below its level and work from it on.
+// Calls that need a format level. Each must be rejected below that level, and work at or above it.
 
 import type { KvorumClient } from '../../src/client/index.js';
 import { commandLevels } from '../../src/kv/format-level.js';
 
-/** Something that is taken from a format level on. */
+/** A call that is accepted from a given format level on. */
 export interface Probe {
   readonly name: string;
   readonly level: number;
   readonly ask: (kv: KvorumClient) => Promise<unknown>;
-  /** How it fails where it is known: it names a lease or a lock that is not there. */
+  /** The expected error code once the call is supported, because it names a missing lease or lock. */
   readonly code?: string;
 }
 

@@ -1,4 +1,5 @@
-// What both stores answer, in one form: revisions count from kvorum's first, bytes are hexadecimal.
+// A common form for the responses of both stores. Revisions use kvorum's numbering, and bytes are
+// hexadecimal.
 
 export type Code = 'COMPACTED' | 'FUTURE_REVISION' | 'WRITTEN_TWICE';
 
@@ -7,7 +8,7 @@ export type PlainEntry = readonly [string, string, number, number, number, numbe
 
 export interface PlainResult {
   readonly entries?: readonly PlainEntry[];
-  /** Of a range. */
+  /** Whether a range has more entries. */
   readonly more?: boolean;
   readonly deleted?: number;
   readonly transaction?: PlainOutcome;
@@ -23,10 +24,10 @@ export type Answer =
   | { readonly revision: number; readonly count: number }
   | ({ readonly revision: number } & (PlainResult | PlainOutcome));
 
-/** Revision, key, the entry as it was written, and as it was before; without an entry the key was deleted. */
+/** Revision, key, new entry and previous entry. A missing new entry means that the key was deleted. */
 export type PlainEvent = readonly [number, string, PlainEntry | undefined, PlainEntry | undefined];
 
-/** What a watch tells: an event; or all entries that there are at a revision; or that history is gone. */
+/** One output of a watch: an event, all entries at a revision, or a notice that history was compacted. */
 export type Told =
   | PlainEvent
   | { readonly resync: number; readonly entries: readonly PlainEntry[] }

@@ -1,5 +1,5 @@
-// The same operations on kvorum and on etcd: every answer is the same, but for what `differences` explains.
-// Runs where ETCD_BIN names the folder of etcd's program, or PATH has it: `npm run test:etcd`.
+// Runs the same operations on kvorum and etcd. All responses must match, except as listed in `differences`.
+// Needs etcd in ETCD_BIN or on PATH: `npm run test:etcd`.
 
 import { afterAll, expect, test } from 'vitest';
 import { testCluster } from '../../../src/sim/index.js';
@@ -16,7 +16,7 @@ const operations = 20_000;
 
 afterAll(endAll);
 
-/** Where the two differ: what kvorum answers instead. */
+/** The known differences, with kvorum's response in each case. */
 const differences: readonly {
   readonly words: string;
   readonly instead: (operation: Operation, etcd: Answer) => Answer | undefined;
@@ -42,7 +42,7 @@ function expectedOf(operation: Operation, etcd: Answer): Answer {
   return differences.reduce((answer, { instead }) => instead(operation, answer) ?? answer, etcd);
 }
 
-/** What kvorum has refused must not be done by etcd alone. */
+/** An operation that kvorum rejected must not be applied on etcd alone. */
 async function answerOfEtcd(etcd: Etcd, operation: Operation, kvorum: Answer): Promise<Answer> {
   const isRefused = operation.kind === 'txn' && 'refused' in kvorum;
   if (isRefused && (await etcd.refuses(operation.transaction))) return { refused: 'WRITTEN_TWICE' };
@@ -67,7 +67,7 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
       const words = `seed ${seed}, operation ${number}: ${JSON.stringify(operation)}`;
       expect(ours, words).toEqual(expectedOf(operation, theirs));
     }
-    // All of it was there, and refusals are not what most of it was.
+    // Every kind of outcome occurred, and most operations were not rejected.
     expect(Object.fromEntries(met)).toMatchObject({
       txn: expect.any(Number) as number,
       WRITTEN_TWICE: expect.any(Number) as number,

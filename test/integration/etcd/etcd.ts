@@ -1,5 +1,5 @@
-// etcd's side of the comparison: one member, asked in JSON over HTTP. Its first revision is 2, since an empty
-// store is at 1; all others are one above kvorum's as well.
+// The etcd side of the comparison: one member, accessed through JSON over HTTP. An empty etcd is at revision
+// 1, so every revision is one higher than kvorum's.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,7 +21,7 @@ interface KeyValue {
   readonly lease?: string;
 }
 
-/** What is zero or empty is left out. */
+/** etcd omits zero and empty fields. */
 interface Response {
   readonly header: { readonly revision?: string };
   readonly kvs?: readonly KeyValue[];
@@ -47,7 +47,7 @@ interface Event {
   readonly prev_kv?: KeyValue;
 }
 
-/** One line of a watch. */
+/** One line of a watch stream. */
 interface WatchResponse {
   readonly result: {
     readonly created?: boolean;
@@ -61,7 +61,7 @@ type Json = Readonly<Record<string, unknown>>;
 const firstRevision = 1;
 
 export interface EtcdWatch {
-  /** Everything through the revision, which changes something that is watched. */
+  /** All output up to revision `through`, which must change a watched key. */
   told(through: number): Promise<Told[]>;
   close(): void;
 }
@@ -74,7 +74,7 @@ export class Etcd {
     this.port = port;
   }
 
-  /** `program`: etcd 3.4 or newer. Ends with the test. */
+  /** Starts etcd, which is stopped when the test ends. `program` must be etcd 3.4 or newer. */
   static async start(program: string): Promise<Etcd> {
     const [port = 0, peerPort = 0] = await freePorts(2);
     const client = `http://127.0.0.1:${port}`;
@@ -146,7 +146,7 @@ export class Etcd {
     }
   }
 
-  /** Resolves when it is open: what is written from then on is told. */
+  /** Resolves once the watch is open, so that it receives all later writes. */
   async watch(options: WatchOptions): Promise<EtcdWatch> {
     const { startRevision = 0, previous = false, filter } = options;
     const wanted = {
@@ -175,7 +175,7 @@ export class Etcd {
     return { told, close: () => message.destroy() };
   }
 
-  /** Of what a watch is about, at a revision. */
+  /** The entries that a watch covers, at a revision. */
   async watchedEntries(options: WatchOptions, revision: number): Promise<readonly PlainEntry[]> {
     const { kvs = [] } = (await this.ask('range', {
       ...watchedKeys(options),
@@ -185,9 +185,8 @@ export class Etcd {
   }
 
   /**
-   * Whether it refuses a transaction because a key would be written twice; nothing is done. It looks for a
-   * put of what an earlier of several nested transactions deletes, and not for a delete of what one puts: so
-   * it is asked in both orders.
+   * Whether etcd rejects a transaction for writing a key twice. Applies nothing. Across nested transactions,
+   * etcd detects a put after a delete but not a delete after a put, so both orders are tried.
    */
   async refuses({ success = [], failure = [] }: Transaction): Promise<boolean> {
     const never = { key: 'a', version: { '<': 0 } };
@@ -289,8 +288,8 @@ function rangeRequest(range: Extract<Step, { range: unknown }>['range']): Json {
 }
 
 /**
- * Without an `end` up to a byte above all keys. etcd's own word for that, `\0`, lets a transaction delete
- * such a range and put a key of it, which it refuses where the end is named.
+ * A missing `end` becomes a byte above all keys. With etcd's own marker, `\0`, a transaction may delete the
+ * range and put a key in it, which etcd rejects if the end is explicit.
  */
 function keysOf(of: string | Span): Json {
   if (typeof of === 'string') return { key: base64(of) };
@@ -298,7 +297,7 @@ function keysOf(of: string | Span): Json {
   return { key: base64(of.start), range_end: end };
 }
 
-/** Prefixes are ASCII here: the end is their last character's successor. */
+/** Prefixes are ASCII here, so incrementing the last character gives the range end. */
 function watchedKeys({ key, prefix, start, end }: WatchOptions): Json {
   if (key !== undefined) return keysOf(String(key));
   if (prefix === undefined) return keysOf({ start, end } as Span);
@@ -340,7 +339,7 @@ function revisionFrom(revision: string | undefined): number {
   return Number(revision ?? 0) - firstRevision;
 }
 
-/** 0 is none, or the newest, on both sides. */
+/** On both sides, 0 means none or the latest. */
 function revisionTo(revision: number): string {
   return String(revision === 0 ? 0 : revision + firstRevision);
 }

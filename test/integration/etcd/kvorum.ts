@@ -1,4 +1,4 @@
-// kvorum's side of the comparison: a client as services use it, on a cluster in virtual time.
+// The kvorum side of the comparison: an ordinary client on a cluster in virtual time.
 
 import {
   KvorumError,
@@ -22,7 +22,7 @@ export async function askKvorum(kv: Kvorum, operation: Operation): Promise<Answe
   }
 }
 
-/** Everything through the revision, which changes something that is watched. */
+/** All output up to revision `through`, which must change a watched key. */
 export async function toldByKvorum(watch: Watch, through: number): Promise<Told[]> {
   const told: Told[] = [];
   for (let revision = 0; revision < through;) {
@@ -109,7 +109,7 @@ function resultOf(result: StepResult, step: Step | undefined): PlainResult {
   }
   if (entries !== undefined) return { entries: entries.map(plain), more: more === true };
   if (deleted !== undefined) return { deleted, entries: listOf(previous) };
-  // A get is a range of one key to etcd.
+  // In etcd, a get is a range of one key.
   if (step !== undefined && 'get' in step) return { entries: listOf(entry), more: false };
   return { entries: listOf(previous) };
 }

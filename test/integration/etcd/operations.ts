@@ -1,4 +1,4 @@
-// Random operations in the words of kvorum's client, over few keys, so that they meet.
+// Generates random operations in the form of kvorum's client API, over few keys so that they collide.
 
 import type {
   CompareOptions,
@@ -37,12 +37,12 @@ const relations = ['=', '!=', '<', '>'] as const;
 const numbers = ['version', 'createRevision', 'modRevision', 'leaseId'] as const;
 const depthMax = 3;
 
-/** `revision`: the newest one now. */
+/** `revision` is the current revision. */
 export function randomOperation(dice: Dice, revision: number): Operation {
   const roll = dice.fraction();
   if (roll < 0.12) return { kind: 'put', key: pick(dice, keys), value: pick(dice, values) };
   if (roll < 0.2) return { kind: 'delete', of: dice.chance(0.7) ? pick(dice, keys) : spanOf(dice) };
-  // Now and then one that is not there yet, or not any more.
+  // Occasionally pick a future or compacted revision.
   const past = dice.chance(0.4) ? 0 : Math.max(1, revision + 2 - Math.floor(dice.fraction() ** 3 * 300));
   if (roll < 0.27) return { kind: 'get', key: pick(dice, keys), revision: past };
   if (roll < 0.37) return { kind: 'range', ...pageOf(dice), revision: past };
@@ -51,7 +51,7 @@ export function randomOperation(dice: Dice, revision: number): Operation {
   return { kind: 'txn', transaction: transactionOf(dice, 1, revision) };
 }
 
-/** One that may change something. */
+/** A random operation that may change data. */
 export function randomWrite(dice: Dice, revision: number): Operation {
   for (;;) {
     const operation = randomOperation(dice, revision);
@@ -59,13 +59,13 @@ export function randomWrite(dice: Dice, revision: number): Operation {
   }
 }
 
-/** Writes each key, and then deletes all: whatever a watch is about, it is told one of the two. */
+/** Writes every key and then deletes them all, so that every watch receives at least one of the two. */
 export const lastWrites: readonly [Operation, Operation] = [
   { kind: 'txn', transaction: { success: keys.map((put) => ({ put, value: 'last' })) } },
   { kind: 'delete', of: { start: keys[0] } },
 ];
 
-/** `revision`: the newest one now; `compacted`: the last one that is compacted. */
+/** `revision` is the current revision, and `compacted` is the last compacted one. */
 export function randomWatch(dice: Dice, revision: number, compacted: number): WatchOptions {
   const selections: readonly [WatchOptions, ...WatchOptions[]] = [
     { key: pick(dice, keys) },

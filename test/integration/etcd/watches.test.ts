@@ -1,6 +1,6 @@
-// The same watches on kvorum and on etcd, while the same is written to both: every event is the same, with
-// its revision and with what was there before, but for what `differences` explains. Runs where etcd's program
-// is, as `differential.test.ts` does.
+// Opens the same watches on kvorum and etcd while writing the same data to both. All events must match,
+// including revisions and previous values, except as listed in `differences`. Needs etcd, like
+// `differential.test.ts`.
 
 import { afterAll, expect, test } from 'vitest';
 import type { Watch, WatchOptions } from '../../../src/client/index.js';
@@ -20,19 +20,22 @@ const eventsMin = 20_000;
 
 afterAll(endAll);
 
-/** A watch that is open on both. */
+/** A watch that is open on both stores. */
 interface Pair {
   readonly options: WatchOptions;
   readonly ours: Watch;
   theirs: EtcdWatch;
-  /** It begins with the revision that was compacted last, and has not been compared yet. */
+  /** The watch starts at the last compacted revision, and has not been compared yet. */
   startsAtCompacted: boolean;
 }
 
 const refused: readonly Told[] = [{ refused: 'COMPACTED' }];
 const isRefused = (told: readonly Told[]): boolean => told.some((one) => 'refused' in one);
 
-/** Where the two differ: what kvorum tells instead. `goOn`: what a user of etcd finds by himself then. */
+/**
+ * The known differences, with kvorum's output in each case. `goOn` yields what an etcd user would fetch
+ * manually to recover.
+ */
 const differences: readonly {
   readonly words: string;
   readonly instead: (
@@ -65,12 +68,12 @@ class Comparison {
   async open(ours: Watch, options: WatchOptions, compacted: number): Promise<void> {
     const startsAtCompacted = options.startRevision === compacted;
     const theirs = await this.etcd.watch(options);
-    // Why it did not begin is told with the rest.
+    // A failure to start is reported with the rest of the watch's output.
     await ours.started.catch(() => undefined);
     this.pairs.add({ options, ours, theirs, startsAtCompacted });
   }
 
-  /** Compares what all watches have told since the last time; those that were cancelled are closed. */
+  /** Compares the output of all watches since the previous call, and closes those that were cancelled. */
   async compare(lastPut: number, lastDelete: number): Promise<void> {
     const compareOne = async (pair: Pair): Promise<void> => {
       const { options, ours } = pair;
@@ -98,7 +101,7 @@ class Comparison {
     return expected;
   }
 
-  /** Reads what there was when kvorum looked, and watches what follows. */
+  /** Reads etcd's state at the revision of kvorum's resync, and watches from there. */
   private async goOn(pair: Pair, ours: readonly Told[], through: number): Promise<readonly Told[]> {
     const [set] = ours;
     if (set === undefined || !('resync' in set)) return refused;
@@ -129,7 +132,7 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
     let compacted = 0;
     const write = async (operation: Operation): Promise<number> => {
       const ours = await askKvorum(kv, operation);
-      // What kvorum refuses, etcd would do in part of the cases: `differential.test.ts` is about that.
+      // etcd would accept some operations that kvorum rejects. `differential.test.ts` covers those.
       if ('refused' in ours) return revision;
       expect(ours, JSON.stringify(operation)).toEqual(await etcd.answer(operation));
       revision = ours.revision;
@@ -150,12 +153,12 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
         compacted = Math.max(compacted + 1, revision - dice.integer(0, 100));
         const compaction = { kind: 'compact', revision: compacted } as const;
         await Promise.all([askKvorum(kv, compaction), etcd.answer(compaction)]);
-        // Until every node has applied it.
+        // Let every node apply it.
         await cluster.advance(1_000);
       }
     }
     expect(comparison.met.events).toBeGreaterThan(eventsMin);
-    // Watches met history that was gone, in each of the ways.
+    // Watches hit compacted history in each of the possible ways.
     expect(Math.min(...Object.values(comparison.met))).toBeGreaterThan(10);
   });
 });
