@@ -1,5 +1,5 @@
-// `kvorum chaos` as a user runs it: a short run with several faults, one that is cut short, one whose command
-// is killed, one against a cluster that runs already, and wrong command lines.
+// `kvorum chaos` from the command line: a short run with several faults, an interrupted run, a killed run, a
+// run against an existing cluster, and invalid arguments.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ import {
 
 afterEach(endAll);
 
-/** Seconds of a run that a test ends. */
+/** The duration in seconds of a run that the test interrupts. */
 const endless = '600';
 
 interface FaultLine {
@@ -53,7 +53,7 @@ function linesOf(path: string): unknown[] {
   return text.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line) as unknown]));
 }
 
-/** Children of a process, and theirs. */
+/** The pids of all descendants of a process. */
 function descendants(pid: number): number[] {
   const children = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -68,7 +68,7 @@ function descendants(pid: number): number[] {
   return children.flatMap((child) => [child, ...descendants(child)]);
 }
 
-/** Once a command has so many processes below it, all of them. */
+/** Waits until the command has `count` descendants, and returns their pids. */
 function untilChildren({ child, stderr }: RunningCommand, count: number): Promise<number[]> {
   const look = (): number[] | undefined => {
     const found = descendants(child.pid ?? 0);
@@ -77,12 +77,12 @@ function untilChildren({ child, stderr }: RunningCommand, count: number): Promis
   return until(look, `${count} processes`, stderr);
 }
 
-/** How often a text stands in a file, which may not be there yet. */
+/** Counts the occurrences of `text` in a file that may not exist yet. */
 function countIn(path: string, text: string): number {
   return existsSync(path) ? readFileSync(path, 'utf8').split(text).length - 1 : 0;
 }
 
-/** A run that was cut short says of what there is what its history says. */
+/** Checks that the report of an interrupted run matches its partial history. */
 function expectCutShort({ stdout }: CommandResult, out: string): void {
   const operations = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
   const hasAnswers = operations.some(({ out: { st } }) => st === 'ok');
@@ -92,7 +92,7 @@ function expectCutShort({ stdout }: CommandResult, out: string): void {
 }
 
 describe('kvorum chaos', () => {
-  test('kills, tears and cuts a cluster, and proves that it kept its word', async () => {
+  test('injects kills, torn writes and partitions, and verifies the guarantees', async () => {
     const out = join(temporaryFolder(), 'out');
     const faults = 'kill,pause,isolate,torn-tail,damage,reset';
     const result = await runCommand([
@@ -113,7 +113,7 @@ describe('kvorum chaos', () => {
     const { isEnough, leaderChanges, unexplainedLeaderChanges } = printed.tested;
     const unexplained = leaderChanges.filter(({ faults: ids }) => ids.length === 0);
     expect(unexplained).toHaveLength(unexplainedLeaderChanges);
-    // Everything is there for someone else to check.
+    // The output is complete enough for an independent check.
     const operations = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
     expect(operations.filter(({ out: { st } }) => st === 'ok')).toHaveLength(printed.figures.ok);
     expect(checkLinearizability(operations)).toEqual({ result: 'linearizable' });
@@ -124,7 +124,7 @@ describe('kvorum chaos', () => {
     expect(lines.map(({ done }) => done)).toContain('done');
     const isolated = lines.filter(({ kind, done }) => kind === 'isolate' && done === 'done');
     for (const { pairs } of isolated) expect(pairs).toHaveLength(2);
-    // A machine that is very busy gets little done in 20 seconds.
+    // A heavily loaded machine may complete too few operations in 20 seconds.
     const words = isEnough ? 'Every guarantee held' : 'Nothing broke, but little was tested';
     expect(readFileSync(join(out, 'report.html'), 'utf8')).toContain(words);
     expect(readdirSync(join(out, 'logs')).sort()).toEqual(['n1.log', 'n2.log', 'n3.log']);
@@ -132,7 +132,7 @@ describe('kvorum chaos', () => {
   });
 
   test.each(['loss', 'rescue'])(
-    'the first cluster ends with %s, and what came back is proved',
+    'the first cluster ends with %s, and the recovered data is verified',
     async (last) => {
       const out = join(temporaryFolder(), 'out');
       const flags = [
@@ -164,22 +164,22 @@ describe('kvorum chaos', () => {
     },
   );
 
-  test('replaces the authority and every certificate under load, and no request fails', async () => {
+  test('replaces the CA and every certificate under load, and no request fails', async () => {
     const out = join(temporaryFolder(), 'out');
-    // The first fault of this seed replaces the authority.
+    // The first fault of this seed replaces the CA.
     const flags = ['--tls', '--faults', 'certificates', '--seed', '5', '--clients', '3', '--out', out];
     const running = startCommand(['chaos', '--seconds', endless, ...flags], { ownGroup: true });
     const rotation = (): FaultLine | undefined =>
       (linesOf(join(out, 'faults.jsonl')) as FaultLine[]).find(({ done }) => done === 'done');
     const { words, toNs } = await until(rotation, 'the end of a fault', running.stderr);
     expect(words).toBe('CA rotated in three steps');
-    // Before Ctrl-C, which gives up what is under way.
+    // Read the history before Ctrl-C, which aborts in-flight requests.
     const operations = await until(() => {
       const all = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
       const later = all.filter(({ call }) => call > toNs);
       return later.length > 100 && new Set(later.map(({ c }) => c)).size === 3 && all;
     }, 'every client to go on');
-    // A conflict is an answer, and tells the version that there is.
+    // A conflict is a valid response, and carries the current version.
     expect(operations.filter(({ out: end }) => end.st !== 'ok' && end.ver === undefined)).toEqual([]);
     pressCtrlC(running);
     const result = await running.result;
@@ -187,7 +187,7 @@ describe('kvorum chaos', () => {
     expectCutShort(result, out);
   });
 
-  test('Ctrl-C: reports what there is, and leaves no process behind', async () => {
+  test('Ctrl-C: reports partial results and leaves no process running', async () => {
     const out = join(temporaryFolder(), 'out');
     const flags = ['--seconds', endless, '--faults', 'kill,pause,isolate', '--out', out];
     const running = startCommand(['chaos', ...flags], { ownGroup: true });
@@ -205,9 +205,9 @@ describe('kvorum chaos', () => {
     await untilGone(children);
   });
 
-  // Some processes have not begun to listen for signals, whatever the moment.
+  // At each of these points, some processes have not installed their signal handlers yet.
   test.each([1, 3, 4, 6])(
-    'Ctrl-C when %i of its processes have been started: reports that',
+    'Ctrl-C after %i of its processes have started: reports the interruption',
     async (count) => {
       const out = join(temporaryFolder(), 'out');
       const running = startCommand(['chaos', '--seconds', endless, '--out', out], { ownGroup: true });
@@ -216,14 +216,14 @@ describe('kvorum chaos', () => {
       const result = await running.result;
       expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
       expect(result.stderr).not.toContain('exited unexpectedly');
-      // Until it heard of Ctrl-C the load may have begun, and some of it come to something.
+      // The load may have started, and completed some operations, before the signal arrived.
       expectCutShort(result, out);
       expect(existsSync(join(out, 'report.html'))).toBe(true);
       await untilGone(children);
     },
   );
 
-  test('killed with SIGKILL while its nodes are under SIGSTOP: they end too', async () => {
+  test('its stopped nodes exit too when it is killed with SIGKILL', async () => {
     const out = join(temporaryFolder(), 'out');
     const running = startCommand([
       'chaos',
@@ -245,7 +245,7 @@ describe('kvorum chaos', () => {
     await untilGone(children);
   });
 
-  test('loads a cluster that runs already, and leaves its processes alone', async () => {
+  test('runs load against an existing cluster without touching its processes', async () => {
     const { cluster, client } = await startCluster();
     await client.put('mine', 'stays');
     const pids = cluster.nodes.map(({ id }) => cluster.pid(id));
@@ -274,7 +274,7 @@ describe('kvorum chaos', () => {
     [['--out', commandPath], 'kvorum.js is a file; give a new or empty directory'],
     [['--minutes', '0'], 'from 1 to 180; use --seconds for a shorter run'],
     [['--minutes', '181'], 'from 1 to 180: all operations are kept in memory'],
-  ])('%j is refused with words', async (flags, words) => {
+  ])('%j is rejected with a clear error', async (flags, words) => {
     const result = await runCommand(['chaos', ...flags]);
     expect(result.code).toBe(2);
     expect(result.stderr).toContain(words);
@@ -284,7 +284,7 @@ describe('kvorum chaos', () => {
   test.each([
     ['by itself', 1, /load process c\d ended with SIGKILL/],
     ['while the run is cut short', 130, /stopping; the history so far will be checked/],
-  ])('a load process that ends %s', async (when, expected, words) => {
+  ])('a load process that exits %s', async (when, expected, words) => {
     const out = join(temporaryFolder(), 'out');
     const running = startCommand([
       'chaos',
@@ -305,7 +305,7 @@ describe('kvorum chaos', () => {
     expect(loads).toHaveLength(3);
     const load = loads[2] ?? 0;
     if (when !== 'by itself') {
-      // A process that is stopped does not end in order before it is killed.
+      // A stopped process cannot shut down cleanly before it is killed.
       process.kill(load, 'SIGSTOP');
       running.child.kill('SIGTERM');
       await untilSays(running, words);
@@ -314,7 +314,8 @@ describe('kvorum chaos', () => {
     const { code, stdout, stderr } = await running.result;
     expect(stderr).toMatch(words);
     expect(when === 'by itself' ? stderr : stdout).toMatch(/load process c\d ended with SIGKILL/);
-    // What the process did last may be what others have read: then nothing is decided, and nothing broken.
+    // Other clients may have read the process's last, unrecorded write. The result is then inconclusive, not
+    // a violation.
     const isUndecided = code === 1 && /its last operations are missing/.test(stdout);
     expect(code === expected || (expected === 130 && isUndecided), `${code} ${stdout}\n${stderr}`).toBe(true);
   });

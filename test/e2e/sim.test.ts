@@ -13,7 +13,7 @@ afterAll(endAll);
 
 const quick = ['--nodes', '3', '--faults', 'kill,partition'];
 
-/** A plan that cannot come to rest: nobody gives it time to. */
+/** A plan that cannot converge, because it allows no time to do so. */
 function hopelessPlan(): Plan {
   return { ...planOf(7, { safetyMs: 3_000, nodes: 3, families: ['kill'] }), healMs: 1 };
 }
@@ -36,7 +36,7 @@ describe('seeds', () => {
     expect(readdirSync(cwd)).toEqual([]);
   });
 
-  test('as one JSON document, from a seed that is a text', async () => {
+  test('print one JSON document, and accept a string as seed', async () => {
     const parts = ['sim', '--seeds', '2', '--seed', 'b713c12', ...quick, '--json', '--workers', '1'];
     const { code, stdout, stderr } = await runCommand(parts);
     expect(code, stderr).toBe(0);
@@ -47,10 +47,10 @@ describe('seeds', () => {
 });
 
 describe('a plan file', () => {
-  test('is replayed with its trace in words and as lines of JSON', async () => {
+  test('is replayed with its trace as text and as JSON lines', async () => {
     const plan = planOf(5, { safetyMs: 4_000, nodes: 3, families: ['kill'] });
     const traceFile = join(temporaryFolder(), 'trace.ndjson');
-    // As editors of Windows save it.
+    // Use a BOM and CRLF line endings, as Windows editors do.
     const path = planFile(Buffer.from(`\ufeff${writePlan(plan).replaceAll('\n', '\r\n')}`, 'utf16le'));
     const parts = ['sim', '--replay', path, '--trace-json', traceFile, '--messages'];
     const { code, stdout, stderr } = await runCommand(parts);
@@ -64,7 +64,7 @@ describe('a plan file', () => {
       expect(kinds).toContain(kind);
   });
 
-  test('may also be a seed: its plan is drawn and told', async () => {
+  test('can be replaced by a seed, whose plan is generated and printed', async () => {
     const parts = ['sim', '--replay', '5', '--nodes', '3', '--faults', 'kill'];
     const { code, stdout, stderr } = await runCommand(parts, { cwd: temporaryFolder() });
     expect(code, stderr).toBe(0);
@@ -72,7 +72,7 @@ describe('a plan file', () => {
     expect(stdout).toContain('seed 5: 1 passed, 0 failed');
   });
 
-  test('that breaks a promise gives the exit code of its kind, and is made small', async () => {
+  test('that violates an invariant exits with the matching code, and is shrunk', async () => {
     const folder = join(temporaryFolder(), 'failures');
     const path = planFile(hopelessPlan());
     const { code, stdout, stderr } = await runCommand(['sim', '--replay', path, '--shrink', '--out', folder]);
@@ -87,7 +87,7 @@ describe('a plan file', () => {
   });
 });
 
-test.runIf(existsSync('/dev/full'))('a trace for which there is no room fails the replay', async () => {
+test.runIf(existsSync('/dev/full'))('the replay fails if there is no space for the trace', async () => {
   const plan = planFile(planOf(5, { safetyMs: 1_000, nodes: 3, families: [] }));
   const { code, stdout, stderr } = await runCommand(['sim', '--replay', plan, '--trace-json', '/dev/full']);
   expect(code).toBe(1);
@@ -95,7 +95,7 @@ test.runIf(existsSync('/dev/full'))('a trace for which there is no room fails th
   expect(stderr).toContain('--trace-json /dev/full is not complete: ENOSPC');
 });
 
-describe('is refused', () => {
+describe('rejects', () => {
   test.each([
     ['an unknown fault', ['--faults', 'kill,meteor'], [/meteor/, /partition, isolation/]],
     ['no seeds', ['--seeds', '0'], [/--seeds/]],
