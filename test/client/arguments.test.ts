@@ -1,7 +1,6 @@
-// What strangers pass to the public calls: every argument and every option of every call, with values that
-// are wrong in every way we know of, and bytes of every kind that are right. The tables are complete by their
-// types: a new call or option does not compile until it stands here. Nothing that is refused may have had an
-// effect, and nothing may ever be thrown but a KvorumError.
+// Passes invalid values of every known kind, and valid bytes of every kind, to each argument and option of
+// the public calls. The tables' types require an entry for every call and option. A rejected call must have
+// no effect, and only `KvorumError` may be thrown.
 
 import { createContext, runInContext } from 'node:vm';
 import { expect, test } from 'vitest';
@@ -36,10 +35,10 @@ type Kind =
   | 'filter'
   | 'name'
   | 'lease'
-  /** Nothing that is tried here is right. */
+  /** None of the test values is valid. */
   | 'other'
   | 'codec'
-  /** It has a signal, and nothing else that is an option; or nothing. */
+  /** An object whose only option is a signal, or no argument. */
   | 'options';
 
 /** Every call that takes arguments, but those of listeners. */
@@ -242,7 +241,7 @@ function resizable(bytes: number): ArrayBuffer {
   return Reflect.construct(ArrayBuffer, [bytes, { maxByteLength: 16 }]) as ArrayBuffer;
 }
 
-/** A view that its memory was cut off from. */
+/** A view whose buffer is detached. */
 function cutOff(): Uint8Array {
   const buffer = resizable(8);
   const view = new Uint8Array(buffer, 4, 4);
@@ -256,7 +255,7 @@ function revoked(target: object): object {
   return proxy;
 }
 
-/** The value, and of which kinds it is a right one. */
+/** Each value, with the argument kinds for which it is valid. */
 const hostile: readonly (readonly [words: string, value: () => unknown, ...right: Kind[]])[] = [
   ['null', () => null],
   ['NaN', () => Number.NaN],
@@ -327,7 +326,7 @@ function invoke(kv: KvorumClient, name: Method, given: readonly unknown[], optio
 const refusals = ['INVALID_ARGUMENT', 'TOO_LARGE'];
 
 test.each(Object.keys(calls) as Method[])(
-  '%s refuses whatever is wrong, before it does anything',
+  '%s rejects every invalid argument before it has any effect',
   async (name) => {
     await using cluster = await testCluster({ nodes: 1, seed: 1 });
     const kv = cluster.client();
@@ -358,7 +357,7 @@ test.each(Object.keys(calls) as Method[])(
   },
 );
 
-test('connect refuses whatever is wrong, before it dials', async () => {
+test('connect rejects every invalid option before it dials', async () => {
   const good = { endpoints: ['127.0.0.1:1'], lazy: true };
   for (const [words, value, ...right] of hostile) {
     for (const [option, kind] of Object.entries(connectOptions)) {
@@ -371,7 +370,7 @@ test('connect refuses whatever is wrong, before it dials', async () => {
   }
 });
 
-test('what tls cannot use is refused in the same way, also when a function gives it', async () => {
+test('invalid tls options are rejected too, also when a function returns them', async () => {
   const seen: string[] = [];
   const attempt = async (what: string, tls: ConnectOptions['tls']): Promise<void> => {
     const code = await codeOf(() => connect({ endpoints: ['127.0.0.1:1'], lazy: true, tls }));
@@ -389,7 +388,7 @@ test('what tls cannot use is refused in the same way, also when a function gives
   expect(seen).toEqual([]);
 });
 
-test('a listener that is none, and an event that is none, are refused', async () => {
+test('an invalid listener or event name is rejected', async () => {
   await using cluster = await testCluster({ nodes: 1, seed: 1 });
   const kv = cluster.client();
   const seen: string[] = [];
@@ -456,7 +455,7 @@ test('bytes of every realm and kind are stored as they are at the call', async (
   }
 });
 
-test('a signal that misbehaves once it is watched disturbs nobody', async () => {
+test('a signal that misbehaves after it is registered affects no call', async () => {
   await using cluster = await testCluster({ nodes: 1, seed: 1 });
   const kv = cluster.client();
   let calls = 0;

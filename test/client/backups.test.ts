@@ -1,5 +1,5 @@
-// Backups of a cluster in virtual time: of one revision, whole and right while others write, from a follower,
-// and never taken for whole when they broke off.
+// Backups in virtual time: they are complete snapshots of one revision under concurrent writes, can come from
+// a follower, and never pass as complete when truncated.
 
 import { expect, test } from 'vitest';
 import { BackupDecoder } from '../../src/backup/decoder.js';
@@ -22,7 +22,7 @@ async function read(backup: Backup): Promise<SavedVersion[]> {
   return versions;
 }
 
-/** What the versions leave. */
+/** The state that results from the versions. */
 function stateOf(versions: readonly SavedVersion[]): Map<string, string> {
   const state = new Map<string, string>();
   for (const { key, deleted, value } of versions) {
@@ -118,7 +118,7 @@ test('without history it has each key once, as it is', async () => {
   expect(stateOf(versions)).toEqual(await entriesAt(kv, revision));
 });
 
-test('comes from the node that is asked for, or says that it is not there', async () => {
+test('comes from the requested node, or reports that the node is missing', async () => {
   await using cluster = await testCluster();
   const take = takenBy(cluster);
   for (const from of cluster.nodes) {
@@ -145,7 +145,7 @@ test('holds what was acknowledged before, also from a node that is behind', asyn
   expect(stateOf(await read(backup)).get('k')).toBe('2');
 });
 
-test('is no whole one when its node goes on the way', async () => {
+test('fails when its node goes down during the transfer', async () => {
   await using cluster = await testCluster();
   const kv = cluster.client();
   await fill(kv, 2_100);
@@ -154,11 +154,11 @@ test('is no whole one when its node goes on the way', async () => {
   const error = await read(backup).catch((reason: unknown) => reason);
   expect(codeOf(error)).toBe('UNAVAILABLE');
   expect(String(error)).toContain('start a new backup');
-  // Another node gives another one.
+  // A new backup from another node succeeds.
   expect((await read(await kv.backup())).length).toBeGreaterThan(2_100);
 });
 
-test('ends when it is aborted or left, and leaves its place to others', async () => {
+test('ends when it is aborted or abandoned, and frees its slot', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   await fill(kv, 2_100);
@@ -181,7 +181,7 @@ test('ends when it is aborted or left, and leaves its place to others', async ()
   other.close();
 });
 
-test('nodes of an earlier version are passed over; when all are, it says so', async () => {
+test('skips nodes of an older version, and reports it when all are older', async () => {
   const { harness, asked } = givers((nodeId) => (nodeId === 'n3' ? [backupOf([])] : 'UNSUPPORTED'));
   const backup = await after(harness, openBackup(harness.engine, {}, 10_000));
   expect(backup).toMatchObject({ header });
@@ -192,7 +192,7 @@ test('nodes of an earlier version are passed over; when all are, it says so', as
   expect([...old.asked].sort()).toEqual(['n1', 'n2', 'n3']);
 });
 
-test('a backup that a node ends too early, or that is none, is never taken for whole', async () => {
+test('a truncated or malformed backup never passes as complete', async () => {
   const whole = backupOf([]);
   const { harness } = givers(() => [whole.subarray(0, -1)]);
   const backup = (await after(harness, openBackup(harness.engine, {}, 10_000))) as Backup;

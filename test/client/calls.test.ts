@@ -1,5 +1,4 @@
-// What the calls promise beside reading and writing: paging, revisions, what was there before. On a whole
-// cluster in virtual time, by what users see alone.
+// Paging, revisions and previous values, tested through the public API on a cluster in virtual time.
 
 import { describe, expect, test } from 'vitest';
 import {
@@ -76,7 +75,7 @@ describe('pages', () => {
   });
 });
 
-test('reads tell the revision of the store that they saw', async () => {
+test('reads report the revision that they saw', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = await filled(cluster, ['a', 'b', 'c']);
   expect(await kv.getWithRevision('none')).toEqual({ entry: undefined, revision: 3 });
@@ -88,7 +87,7 @@ test('reads tell the revision of the store that they saw', async () => {
   expect(range.revision).toBeUndefined();
   await range.all();
   expect(range.revision).toBe(3);
-  // Where nothing is found it is told as well.
+  // An empty result reports it too.
   const nothing = kv.range({ prefix: 'a', after: 'a' });
   expect(await nothing.all()).toEqual([]);
   expect(nothing.revision).toBe(3);
@@ -96,8 +95,8 @@ test('reads tell the revision of the store that they saw', async () => {
   expect(texts(await kv.range({ revision: range.revision }).all())).toEqual(['a', 'b', 'c']);
 });
 
-describe('what was there before', () => {
-  test('a put and a delete of a key tell it when asked', async () => {
+describe('previous values', () => {
+  test('put and delete return the previous entry on request', async () => {
     await using cluster = await testCluster({ nodes: 3 });
     const kv = cluster.client();
     expect(await kv.put('k', 'one', { previous: true })).toEqual({ revision: 1, previous: undefined });
@@ -107,7 +106,7 @@ describe('what was there before', () => {
     expect(await kv.put('k', 'two')).toEqual({ revision: 4 });
     const gone = await kv.delete('k', { previous: true, ifRevision: 4 });
     expect([gone.previous?.version, gone.deleted, gone.revision]).toEqual([3, 1, 5]);
-    // Nothing was deleted: what another key was one revision before is nobody's matter.
+    // Nothing was deleted, so there is no previous entry.
     expect(await kv.delete('k', { previous: true })).toEqual({
       deleted: 0,
       revision: 5,
@@ -131,13 +130,13 @@ describe('what was there before', () => {
     expect(seen.map(({ before }) => before)).toEqual(seen.map(({ revision }) => revision - 1));
   });
 
-  test('a write whose past cannot be read says that it took effect', async () => {
+  test('a write whose previous entry cannot be read reports that it took effect', async () => {
     await using cluster = await testCluster({ nodes: 1 });
     const kv = cluster.client({ name: 'shop' });
     await kv.put('k', 'one');
     const writing = kv.put('k', 'two', { previous: true, timeoutMs: 1_000 });
     await cluster.waitFor(() => cluster.status('n1').revision === 2);
-    // The answer to the write still arrives; what the client asks then does not.
+    // The write's response still arrives, but the client's next request does not.
     cluster.cut('shop', 'n1');
     await expect(writing).rejects.toMatchObject({
       outcome: 'applied',
@@ -146,7 +145,7 @@ describe('what was there before', () => {
     });
   });
 
-  test('of a range it is not told, and the message says where to look', async () => {
+  test('previous is rejected for a range, and the message names the alternative', async () => {
     await using cluster = await testCluster({ nodes: 1 });
     const kv = await filled(cluster, ['a/1', 'a/2', 'b']);
     await expect(kv.delete({ prefix: 'a/' }, { previous: true })).rejects.toMatchObject({

@@ -1,6 +1,6 @@
-// The promises around the engine: arguments, results, errors, ranges over several pages, deletes in parts,
-// status. They run in the fake world: its clock goes on while something is awaited, so that no test waits for
-// real time. What needs sockets is in `socket.test`.
+// The promise API over the engine: arguments, results, errors, paged ranges, deletes in parts and status. The
+// fake world's clock advances while a promise is awaited, so no test waits for real time. Tests that need
+// sockets are in `socket.test`.
 
 import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -296,7 +296,7 @@ describe('options', () => {
     expect(() => setup.client.range({ prefx: 'a' } as never)).toThrow(/^prefx is not an option of range/);
   });
 
-  test('known names without a value are as good as none', async () => {
+  test('known options that are undefined count as not given', async () => {
     const { client } = setup;
     const ofCall = { timeoutMs: undefined, signal: undefined };
     const nothing = { consistency: undefined, revision: undefined, minRevision: undefined, ...ofCall };
@@ -387,7 +387,7 @@ describe('ranges', () => {
     expect(cluster.store.size).toBe(0);
   });
 
-  test('a delete in parts that fails in between says what is gone', async () => {
+  test('a delete in parts that fails midway reports what was deleted', async () => {
     await setup.fill(30);
     const { cluster } = setup.harness;
     let writes = 0;
@@ -441,7 +441,7 @@ describe('signals, status, close', () => {
     expect(listeners).toBe(0);
   });
 
-  test('a raise of the format level goes to the leader, and gives the level', async () => {
+  test('a format upgrade goes to the leader and returns the level', async () => {
     const { client, harness } = setup;
     expect(await setup.run(client.raiseFormat(2))).toBe(2);
     const asked = harness.cluster.nodes.map(({ received }) => received.map(({ kind }) => kind));
@@ -451,7 +451,7 @@ describe('signals, status, close', () => {
     await expect(setup.run(client.raiseFormat(2))).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  test('a raise that is not answered, or whose link is lost, may have taken effect', async () => {
+  test('a format upgrade may have taken effect if it gets no response or loses its link', async () => {
     const { client, harness } = setup;
     harness.cluster.refuse = (_node, frame) => (frame.kind === 'raiseFormat' ? 'drop' : undefined);
     const unanswered = await setup.error(client.raiseFormat(2, { timeoutMs: 500 }));

@@ -1,5 +1,5 @@
-// Typed collections on a simulated cluster: what is refused before it is sent, what readers are told of
-// values that do not fit, that ids stay within their prefix, and that old values come in the newest form.
+// Typed collections on a simulated cluster: validation before sending, how invalid stored values are
+// reported, ids staying within their prefix, and upgrades of old values.
 
 import { type } from 'arktype';
 import protobuf from 'protobufjs';
@@ -116,7 +116,7 @@ describe('a value', () => {
       expect((await coerced.get('1'))?.value.at.getTime()).toBe(5);
     }));
 
-  test('of a schema that takes its time is refused, and nobody else hears of it', () =>
+  test('with an asynchronous schema is rejected, without an unhandled rejection', () =>
     withClient(async (kv) => {
       const slow = v.pipeAsync(
         v.string(),
@@ -160,7 +160,7 @@ describe('the codec', () => {
       expect((await kv.get('users/1'))?.value).toEqual(Uint8Array.from(message.encode(ada).finish()));
     }));
 
-  test('that cannot take a value says so with its key', () =>
+  test('that cannot encode a value reports the key', () =>
     withClient(async (kv) => {
       const anything = kv.collection('any/', z.any());
       expect((await errorOf(() => anything.put('1', 5n))).message).toMatch(
@@ -173,7 +173,7 @@ describe('the codec', () => {
     }));
 });
 
-describe('what is stored and does not fit', () => {
+describe('an invalid stored value', () => {
   test('fails a get and an update, and is an entry of every stream', () =>
     withClient(async (kv) => {
       const users = kv.collection('users/', User);
@@ -320,7 +320,7 @@ describe('a call', () => {
       expect(idsOf(await users.range().all())).toBe('2');
     }));
 
-  test('update leaves alone, begins, and refuses promises', () =>
+  test('update can skip the write or create the entry, and rejects promises', () =>
     withClient(async (kv) => {
       const counts = kv.collection('counts/', z.int());
       expect(await counts.update('1', () => undefined)).toBeUndefined();
@@ -332,7 +332,7 @@ describe('a call', () => {
     }));
 });
 
-test('a watch and a view tell of ids and values, and end as those of the client', () =>
+test('watches and views report ids and values, and end like those of the client', () =>
   withClient(async (kv) => {
     const users = kv.collection('users/', User);
     const watch = users.watch({ previous: true });
@@ -401,7 +401,7 @@ describe('a value of an earlier version', () => {
       expect((await errorOf(() => second.update('1', (old) => old?.value))).code).toBe('INVALID_VALUE');
     }));
 
-  test('that cannot be upgraded is one that does not fit', () =>
+  test('that cannot be upgraded counts as invalid', () =>
     withClient(async (kv) => {
       await kv.put('people/1', '{"nom":"Ada"}');
       const people = kv.collection('people/', Person, { version: 2, upgrade });
@@ -409,7 +409,7 @@ describe('a value of an earlier version', () => {
       expect([error.code, (error.cause as Error).cause]).toEqual(['INVALID_VALUE', expect.any(z.ZodError)]);
     }));
 
-  test('is told from any bytes of a codec', () =>
+  test('is distinguished from any bytes that a codec produces', () =>
     withClient(async (kv) => {
       const bytes = z.instanceof(Uint8Array);
       const files = kv.collection('files/', bytes, { codec: 'raw' });
@@ -427,7 +427,7 @@ describe('a value of an earlier version', () => {
     }));
 });
 
-test('a collection is refused that could not work', () =>
+test('a collection with an invalid definition is rejected', () =>
   withClient(async (kv) => {
     const make = kv.collection.bind(kv) as (prefix: unknown, schema: unknown, options?: object) => unknown;
     for (const [words, ...given] of [
@@ -447,7 +447,7 @@ test('a collection is refused that could not work', () =>
     }
   }));
 
-// Judged by the compiler, as `npm run check:types` runs it.
+// Checked by the compiler, in `npm run check:types`.
 test('types are those of the schema', () =>
   withClient(async (kv) => {
     const users = kv.collection('users/', User);

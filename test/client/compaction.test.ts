@@ -1,4 +1,4 @@
-// What compaction has broken elsewhere, on a cluster in virtual time.
+// Regression tests for compaction bugs in other systems, on a cluster in virtual time.
 
 import { expect, test } from 'vitest';
 import { testCluster } from '../../src/sim/index.js';

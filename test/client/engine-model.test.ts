@@ -1,6 +1,6 @@
-// The promise of the whole client under everything the network and the cluster may do: every call ends
-// exactly once; OK means exactly once, `none` means never, a conflict means never, and nothing happens twice.
-// A seed decides the run; a failure names it.
+// The client's guarantees under random network and cluster faults: every call ends exactly once, a successful
+// write is applied exactly once, and one with the outcome `none` or a conflict never is. Runs are seeded, and
+// a failure names its seed.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -16,7 +16,7 @@ interface Write {
 
 const longestMs = 200_000;
 
-/** One run: faults and calls as the seed says, then peace until all is over. */
+/** One run: seeded faults and calls, then no faults until all calls have ended. */
 function runSeed(seed: number): { harness: Harness; writes: Write[]; reads: Call[] } {
   const dice = new Prng(seed);
   const harness = new Harness({ seed, limits: { requestsMax: 200 } });
@@ -56,7 +56,7 @@ function runSeed(seed: number): { harness: Harness; writes: Write[]; reads: Call
     hurt(harness, dice);
     world.run(dice.chance(0.1) ? dice.integer(1_000, 70_000) : dice.integer(0, 60));
   }
-  // Peace: calls end by their deadlines at the latest, and late copies arrive.
+  // Without faults, calls end by their deadlines at the latest, and late copies arrive.
   for (const node of cluster.nodes) {
     node.restart();
     node.thaw();
@@ -133,11 +133,11 @@ function check(seed: number): void {
   expect(world.openLinks).toHaveLength(0);
 }
 
-test('whatever happens between client and cluster, no write is doubled, lost or misjudged', () => {
+test('under random faults no write is duplicated, lost or given a wrong outcome', () => {
   fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), check), { numRuns: iterations(150) });
 });
 
-test('the runs meet every kind of end', () => {
+test('the runs cover every kind of outcome', () => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 60; seed++) {
     for (const { call } of runSeed(seed).writes) seen.add(call.verdict);

@@ -47,7 +47,7 @@ test('the limits of the store are the ones that the client checks', () => {
 });
 
 describe('sessions', () => {
-  test('the first write goes alone, the rest together, in few messages', () => {
+  test('the first write is sent alone, and the rest are batched into few messages', () => {
     const harness = new Harness({ limits: { leaderReadsMax: 10_000 } });
     harness.world.run(50);
     const before = harness.world.links.flatMap((link) => link.messagesSent).length;
@@ -89,7 +89,7 @@ describe('sessions', () => {
     expect(writesReceived(harness, 0).at(-1)?.session).toMatchObject({ sequence: 6, acknowledgedThrough: 5 });
   });
 
-  test('a session that was idle for long is replaced, with a cluster time that is young', () => {
+  test('an idle session is replaced, using a fresh cluster time', () => {
     const harness = new Harness();
     const calls = [harness.put('a', 'a')];
     harness.world.run(44_000);
@@ -103,11 +103,11 @@ describe('sessions', () => {
     expect(third?.sessionId).not.toBe(first?.sessionId);
     expect(third?.sequence).toBe(1);
     expect(third?.createdClusterTimeMs).toBeGreaterThan(80_000);
-    // Learned over a link of its own, which is gone.
+    // The time was fetched over a separate link, which is closed again.
     expect(harness.world.openLinks).toHaveLength(3);
   });
 
-  test('a session that was drawn with an old time is drawn again with a young one', () => {
+  test('a session created with an outdated cluster time is recreated with a fresh one', () => {
     const harness = new Harness();
     harness.world.run(50);
     harness.cluster.advanceTime(3_600_000);
@@ -157,7 +157,7 @@ describe('sessions', () => {
 });
 
 describe('leaders', () => {
-  test('a write that the former leader has goes to the new one at once, as the same write', () => {
+  test('a write pending on the old leader is retried on the new one immediately, with the same stamp', () => {
     const harness = new Harness();
     harness.put('a', 'a');
     harness.world.run(100);
@@ -188,7 +188,7 @@ describe('leaders', () => {
     expect(read.verdict).toBe('got');
   });
 
-  test('an idle connection that died without a word is found too', () => {
+  test('an idle connection that died silently is detected too', () => {
     const harness = new Harness();
     harness.world.run(100);
     node(harness, 2).isFrozen = true;
@@ -196,7 +196,7 @@ describe('leaders', () => {
     expect(harness.engine.describe()).toContain('10.0.0.3:7401: silent for');
   });
 
-  test('a client that was held up itself does not blame the nodes', () => {
+  test('a client that stalled itself does not blame the nodes', () => {
     const harness = new Harness();
     const { world } = harness;
     harness.put('a', 'a');
@@ -228,7 +228,7 @@ describe('leaders', () => {
     expect(writesReceived(harness, 0)).toHaveLength(0);
   });
 
-  test('a leader of a lower term is tried when nobody leads in the highest one', () => {
+  test('a leader of a lower term is tried when the highest term has none', () => {
     const harness = new Harness();
     harness.world.run(50);
     const link = harness.world.openLinks.find(({ address }) => address === node(harness, 2).address);
@@ -309,7 +309,7 @@ describe('connections', () => {
     [{ protocolMin: 7, protocolMax: 9 }, 'the node speaks protocol versions 7 .. 9', 'upgrade this client'],
     [{ protocolMin: 1, protocolMax: 2 }, 'the node speaks protocol versions 1 .. 2', 'upgrade the node'],
   ])(
-    'a node that speaks other versions is left alone, and it is said whom to upgrade: %o',
+    'a node with incompatible protocol versions is not used, and the error says which side to upgrade: %o',
     (range, ...words) => {
       const harness = new Harness();
       for (const each of harness.cluster.nodes) each.versions = range;
@@ -334,7 +334,7 @@ describe('connections', () => {
     expect(call.verdict).toBe('OK');
   });
 
-  test('an older node is not asked what it could not read', () => {
+  test('an older node is not sent requests that it cannot decode', () => {
     const harness = new Harness();
     for (const each of harness.cluster.nodes) each.versions = { ...ownVersions, formatLevelMax: 1 };
     harness.put('a', 'a');
@@ -363,7 +363,7 @@ describe('connections', () => {
     expect(harness.world.openLinks[0]?.messagesSent).toBe(messages);
   });
 
-  test('a message that is not of the protocol costs the connection, not the request', () => {
+  test('a malformed message closes the connection without failing the request', () => {
     const harness = new Harness();
     harness.put('a', 'a');
     harness.world.run(50);
@@ -409,7 +409,7 @@ describe('connections', () => {
     expect(counts()).toEqual([150, 150, 0]);
   });
 
-  test('a node that could not read is asked last for a while, also when it is the nearest', () => {
+  test('a node that rejected a read is the last choice for a while, even if it is the nearest', () => {
     const harness = new Harness({ limits: { readDenialMs: 1_000 } });
     const { cluster, world } = harness;
     const readsAt = (): number[] =>
@@ -428,7 +428,7 @@ describe('connections', () => {
         : undefined;
     for (let i = 0; i < 10; i++) read();
     expect(readsAt()[nearest]).toBe(2);
-    // What may be older is asked there all the same.
+    // Stale reads still go there.
     const stale = { ...getRequest('k'), readFrom: 'nearest', consistency: { kind: 'serializable' } } as const;
     cluster.refuse = () => undefined;
     harness.submit(stale as EngineRequest);
@@ -440,7 +440,7 @@ describe('connections', () => {
     expect(readsAt()[nearest]).toBe(4);
   });
 
-  test('a leader that is behind its own log is not asked to read again and again', () => {
+  test('a leader that has not applied its own log does not keep getting reads', () => {
     const harness = new Harness();
     const { cluster, world } = harness;
     world.run(50);
@@ -480,7 +480,7 @@ describe('limits and giving up', () => {
     expect(harness.engine.pendingCount).toBe(0);
   });
 
-  test('a call that is aborted says whether it may have taken effect, and the node is told', () => {
+  test('an aborted call reports whether it may have taken effect, and the node is notified', () => {
     const harness = new Harness();
     const early = harness.submitCancellable(putRequest('a', 'a'));
     early.cancel('reason');
@@ -534,7 +534,7 @@ describe('close', () => {
     harness.engine.close(() => closed++);
     harness.world.run(1);
     expect(closed).toBe(3);
-    // Whoever gives up something that it held by the client: a timer would keep the process alive.
+    // An alarm set during cleanup must not keep the process alive.
     harness.engine.alarm(() => expect.unreachable()).set(harness.engine.nowMs() + 10);
     expect(harness.world.timerCount).toBe(0);
     harness.world.run(20);
@@ -570,7 +570,7 @@ describe('status of one node', () => {
   });
 });
 
-test('every frame that leaves is of the protocol', () => {
+test('every frame that is sent conforms to the protocol', () => {
   const harness = new Harness();
   harness.submit(putRequest('a', 'a', 0));
   harness.get('a');

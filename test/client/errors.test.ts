@@ -1,5 +1,5 @@
-// What an error tells: the line of the caller, the operation and its key, what became of each endpoint, and
-// who is no node of kvorum at all. And that errors and entries survive printing, spreading, cloning and JSON.
+// What errors report: the caller's stack, the operation and key, the state of each endpoint, and endpoints
+// that are not kvorum nodes. Errors and entries must also survive printing, spreading, cloning and JSON.
 
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
@@ -32,7 +32,7 @@ async function listen(server: Server): Promise<string> {
 }
 
 describe('an error of a call', () => {
-  test('leads to the line of the caller, whoever made it', async () => {
+  test("has the caller's line in its stack, wherever it was created", async () => {
     const kv = await connect({ endpoints: ['127.0.0.1:1'], lazy: true });
     const controller = new AbortController();
     async function chargeCustomer(call: () => Promise<unknown>): Promise<unknown> {
@@ -49,7 +49,7 @@ describe('an error of a call', () => {
     }
   });
 
-  test('says what was asked, with a key that is safe to print', async () => {
+  test('names the operation, with a key that is safe to print', async () => {
     await using cluster = await testCluster({ nodes: 1, seed: 1 });
     const kv = cluster.client();
     const details = async (call: Promise<unknown>): Promise<unknown> => (await errorOf(call)).details;
@@ -73,7 +73,7 @@ describe('an error of a call', () => {
     expect(await details(kv.put('k', 'w', { ifRevision: 7 }))).toMatchObject({ operation: 'put', key: 'k' });
   });
 
-  test('tells what became of each endpoint', async () => {
+  test('reports the state of each endpoint', async () => {
     const kv = await connect({ endpoints: ['127.0.0.1:1', '127.0.0.1:2'], lazy: true });
     closing.push(() => kv.close());
     const error = await errorOf(kv.put('k', 'v', { timeoutMs: 300 }));

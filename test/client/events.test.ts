@@ -1,4 +1,4 @@
-// What a client tells of its connections, in virtual time.
+// The client's connection events, in virtual time.
 
 import { expect, test } from 'vitest';
 import type { ClientEvents, Kvorum } from '../../src/client/index.js';
@@ -12,7 +12,7 @@ function record(kv: Kvorum): string[] {
   return seen;
 }
 
-test('nodes that come and go, and who leads, in the order in which it happens', async () => {
+test('connects, disconnects and leader changes are reported in order', async () => {
   await using cluster = await testCluster({ nodes: 3 });
   const kv = cluster.client();
   const seen = record(kv);
@@ -58,7 +58,7 @@ test('listeners are called once each, until they are taken away', async () => {
   expect(() => kv.on('leader', () => undefined)).toThrow(/100 listeners already/);
 });
 
-test('what a listener throws is a warning and disturbs nobody; it may close the client', async () => {
+test("a listener's exception becomes a warning, and a listener may close the client", async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   const warnings: string[] = [];

@@ -41,7 +41,7 @@ interface Proposal {
   readonly command: ClientCommand;
 }
 
-/** What a node does instead of serving a request; for one request. */
+/** How a node fails one request instead of serving it. */
 export type Refusal = { readonly code: ErrorCode; readonly outcome: Outcome } | 'drop';
 
 export class FakeCluster {
@@ -60,7 +60,7 @@ export class FakeCluster {
   readonly applied: ClientCommand[] = [];
   /** Asked before a request is served. */
   refuse: (node: ClusterNode, frame: ClientFrame) => Refusal | undefined = () => undefined;
-  /** Of the commands that opened sessions; the place of each is the index of its epoch. */
+  /** The stamps of the commands that opened sessions, indexed by epoch. */
   private readonly openings: IdStamp[] = [];
   private timeMs = 0;
   private timeAtMs: number;
@@ -90,7 +90,7 @@ export class FakeCluster {
     return Math.floor(this.timeMs);
   }
 
-  /** As after an idle time in which no entry was proposed and nobody was told. */
+  /** Simulates idle time without proposals or notices. */
   advanceTime(durationMs: number): void {
     this.timeMs += durationMs;
   }
@@ -108,7 +108,7 @@ export class FakeCluster {
       former?.answer(proposal.link, errorFrame(proposal.requestId, 'NOT_LEADER', 'unknown'));
     }
     this.log = [];
-    // They are committed by whoever leads; nobody is told.
+    // The next leader commits them without sending a response.
     for (const { command } of kept) this.apply(command);
     for (const node of this.nodes) node.tellLeader();
   }
@@ -128,7 +128,7 @@ export class FakeCluster {
     });
   }
 
-  /** The same stamp by the id. Throws for a slot that no client was told so. */
+  /** Converts a stamp to its id form. Throws for a slot that was never reported to a client. */
   byId(stamp: SessionStamp): IdStamp {
     if (!isBySlot(stamp)) return stamp;
     const { sequence, acknowledgedThrough, firstIdWord, secondIdWord, ...slot } = stamp;
@@ -231,7 +231,7 @@ export class ClusterNode implements FakeNode {
   /** Receives and does not react: what arrives is handled when it thaws. */
   isFrozen = false;
   pageRecordsMax = 1_000;
-  /** What a get takes here, as for asking the leader. */
+  /** The duration of a get on this node, such as for consulting the leader. */
   getMs = 0;
   /** What its hello says of the protocol. */
   versions: Partial<Versions> = {};

@@ -31,8 +31,8 @@ export class FakeLink {
   /** The client's side: open until either side closes. */
   isOpen = false;
   /**
-   * The other side is gone and nobody says so. `silent`: what is sent vanishes; `refuses`: nothing is taken
-   * any more, as while a socket closes.
+   * The peer is gone without an event. `silent`: sent messages vanish. `refuses`: sends fail, as while a
+   * socket closes.
    */
   dead: 'silent' | 'refuses' | undefined;
   /** Messages sent by the client, for asserts. */
@@ -73,7 +73,7 @@ export class FakeWorld {
   readonly nodes = new Map<string, FakeNode>();
   readonly links: FakeLink[] = [];
   handler: ClientNetworkHandler | undefined;
-  /** Of one message one way. */
+  /** One-way latency. */
   latencyMs: (address: string) => number = () => 1;
   bufferedBytes = 0;
   /** False: `send` refuses everything. */

@@ -1,4 +1,4 @@
-// What makes a lock a fence: tokens that only grow, and guards that are judged with the write.
+// Fencing: tokens only grow, and guards are evaluated atomically with the write.
 
 import { expect, test } from 'vitest';
 import type { Lock } from '../../src/client/index.js';
@@ -17,7 +17,7 @@ test('a token is larger than those before, also when the lock was free in betwee
     expect((await kv.lock('jobs')).token).toBeGreaterThan(second.token);
   }));
 
-test('who has a lock again has another token, and the earlier one guards nothing', () =>
+test('reacquiring a lock gives a new token, and the old one fails as a guard', () =>
   withCluster(async (kv) => {
     const lease = await kv.lease({ ttlMs });
     const first = await kv.lock('jobs', { lease });
@@ -26,7 +26,7 @@ test('who has a lock again has another token, and the earlier one guards nothing
     expect(await errorOf(kv.put('state', 'late', { guard: first }))).toMatchObject(refused);
   }));
 
-test('no guarded write comes behind the end of its lock, however close the two are', () =>
+test('no guarded write is applied after its lock has ended, however close the two are', () =>
   withCluster(async (kv, c) => {
     const other = c.client();
     await other.put('state', '');
@@ -90,7 +90,7 @@ test('a holder whose clock was suspended with it writes nothing more (Jepsen, et
     c.pause('slow');
     machine.freezeClock(3 * ttlMs * 1_000);
     const [lock] = await Promise.all([kv.lock('jobs'), c.advance(3 * ttlMs)]);
-    // No time has passed by its monotonic clock, and no node has told it anything.
+    // Its monotonic clock has not advanced, and it has received nothing from any node.
     expect(old.isHeld).toBe(false);
     c.resume('slow');
     expect(await errorOf(slow.put('state', 'late', { guard: old }))).toMatchObject(refused);

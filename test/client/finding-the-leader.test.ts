@@ -1,6 +1,5 @@
-// A leader that exists and can be reached is found, soon, whatever the client went through before: nodes that
-// died or hang, connections whose other side is gone without a word, late notices, refusals of nodes that had
-// just lost the leadership.
+// The client quickly finds a reachable leader after any history of dead or hung nodes, silently dropped
+// connections, late notices and rejections by deposed leaders.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -10,12 +9,12 @@ import type { FakeCluster } from './fake-cluster.js';
 import { Harness } from './harness.js';
 
 /**
- * Who leads may only be learned once the silence of another node was noticed, which takes 2 s. The silence of
- * the leader itself is noticed after 4 s more; then it is dialed again, at once after a time that was long.
+ * The leader may become known only after another node's silence is detected, which takes 2 s. Detecting the
+ * leader's own silence takes 4 s more; a long-lived connection is then redialed immediately.
  */
 const foundWithinMs = 6_500;
 
-test('a leader that is there is found in time, whatever was before', () => {
+test('a reachable leader is found in time after any sequence of faults', () => {
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), (seed) => {
       expect(findingMs(seed), `seed ${seed}`).toBeLessThan(foundWithinMs);

@@ -1,4 +1,4 @@
-// Calls about the past, on a cluster in virtual time.
+// History calls, on a cluster in virtual time.
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
@@ -15,7 +15,7 @@ beforeEach(async () => {
 afterEach(() => cluster[Symbol.asyncDispose]());
 
 describe('history', () => {
-  it('tells what became of a key, the newest change first', async () => {
+  it('lists the changes of a key, newest first', async () => {
     await kv.put('a', '1');
     await kv.put('b', '1');
     await kv.delete('a');
@@ -64,7 +64,7 @@ describe('history', () => {
 });
 
 describe('diff and undo', () => {
-  it('tell and take back what a revision changed', async () => {
+  it('report and revert the changes of a revision', async () => {
     await kv.put('a', '1');
     await kv.put('b', '1');
     const { revision } = await kv.batch([
@@ -104,7 +104,7 @@ describe('diff and undo', () => {
 });
 
 describe('revisionAt', () => {
-  it('leads from a date to what the store was then', async () => {
+  it('maps a date to the revision at that time', async () => {
     const date = (): Date => new Date(wallStartMs + cluster.now);
     expect(await kv.revisionAt(date())).toBe(0);
     await kv.put('a', '1');
@@ -151,7 +151,7 @@ describe('undo', () => {
   });
 });
 
-it('a transaction that only reads is not told of a compaction that overtook it', async () => {
+it('a read-only transaction does not fail because of a concurrent compaction', async () => {
   await kv.batch(Array.from({ length: 5_000 }, (_, n) => ({ put: `k/${n}`, value: 'x' })));
   const reads = Array.from({ length: 20 }, () => kv.txn({ success: [{ range: { prefix: 'k/' } }] }));
   await kv.compact((await kv.put('z', '1')).revision);

@@ -1,4 +1,4 @@
-// Leases on a cluster in virtual time: what lives as long as its client, and not much longer.
+// Leases on a cluster in virtual time: they live as long as their client, and not much longer.
 
 import { describe, expect, test, vi } from 'vitest';
 import type { Kvorum, Lease } from '../../src/client/index.js';
@@ -63,7 +63,7 @@ describe('a lease', () => {
       expect(lease.isAlive).toBe(false);
     }));
 
-  test('is over for a client that stood still, before anything else tells it', () =>
+  test('has expired for a paused client as soon as it resumes', () =>
     withCluster(async (_kv, cluster) => {
       const other = cluster.client({ name: 'other' });
       const lease = await other.lease({ ttlMs: 5_000 });
@@ -73,7 +73,7 @@ describe('a lease', () => {
       cluster.resume('other');
     }));
 
-  test('counts its time from the write that kept it, however late the answer comes', () =>
+  test('counts its TTL from when the renewal was sent, however late the response is', () =>
     withCluster(async (kv, cluster) => {
       const ttlMs = 30_000;
       const lease = await kv.lease({ ttlMs });
@@ -157,7 +157,7 @@ describe('a lease', () => {
     }));
 });
 
-test('a lease that no client keeps outlives its client, and is kept by any other', () =>
+test('a lease without automatic renewal outlives its client, and any client can renew it', () =>
   withCluster(async (kv, cluster) => {
     const other = cluster.client({ name: 'other' });
     const lease = await other.grantLease({ ttlMs: 5_000 });
@@ -172,7 +172,7 @@ test('a lease that no client keeps outlives its client, and is kept by any other
     await expect(kv.keepLease(lease)).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', outcome: 'none' });
   }));
 
-test('what is registered is registered again after a loss', () =>
+test('a registration is repeated after its lease is lost', () =>
   withCluster(async (kv, cluster) => {
     const other = cluster.client({ name: 'other' });
     const leases: Lease[] = [];
@@ -194,7 +194,7 @@ test('what is registered is registered again after a loss', () =>
     expect(await kv.leases()).toEqual([]);
   }));
 
-test('what is registered under a guard is registered again only while that holds', () =>
+test('a guarded registration is repeated only while the guard holds', () =>
   withCluster(async (kv, cluster) => {
     const guard = await kv.lock('jobs');
     const register = (lease: Lease): Promise<unknown> => kv.put('services/a', 'here', { lease });
@@ -213,7 +213,7 @@ test('what is registered under a guard is registered again only while that holds
     expect(range).not.toHaveBeenCalled();
   }));
 
-test('a key with a time of its own goes after it, and never before', () =>
+test('a key with a TTL expires after it, and never before', () =>
   withCluster(async (kv, cluster) => {
     const wroteAtMs = cluster.now;
     const ttlMs = 10_000;
@@ -228,7 +228,7 @@ test('a key with a time of its own goes after it, and never before', () =>
     expect(await kv.count()).toBe(0);
   }));
 
-describe('a put with a time of its own, while its lease is not granted,', () => {
+describe('a put with a TTL, while its lease is being granted,', () => {
   test('ends with its signal, and leaves that lease to the others', () =>
     withCluster(async (_kv, cluster) => {
       const kv = cluster.client({ name: 'cut' });
@@ -245,7 +245,7 @@ describe('a put with a time of its own, while its lease is not granted,', () => 
       expect(await kv.count()).toBe(1);
     }));
 
-  test('ends in its own time, though another has asked for that lease with more', () =>
+  test('ends at its own deadline, even if another call requested the lease with a later one', () =>
     withCluster(async (_kv, cluster) => {
       const kv = cluster.client({ name: 'cut' });
       await kv.get('a');
@@ -265,7 +265,7 @@ test.each([
   { changes: 1, isBusy: false, ttlMs: 4_000 },
   { changes: 3, isBusy: false, ttlMs: 4_000 },
   { changes: 3, isBusy: false, ttlMs: 90_000 },
-])('a lease ends soon after its time and that without a leader (etcd#17132): %o', async (how) => {
+])('a lease expires soon after its TTL plus the time without a leader (etcd#17132): %o', async (how) => {
   const { ttlMs } = how;
   for (const [seed, leadsMs] of [500, 990, 1_100].entries()) {
     await withCluster(async (kv, c) => {
@@ -293,7 +293,7 @@ test.each([
   }
 });
 
-test('a leader that stood still for longer than leases live ends none when it is back (etcd#15247)', () =>
+test('a leader that was paused for longer than the TTL expires no lease when it resumes (etcd#15247)', () =>
   withCluster(async (kv, c) => {
     const ttlMs = 10_000;
     const lease = await kv.lease({ ttlMs });
@@ -303,7 +303,7 @@ test('a leader that stood still for longer than leases live ends none when it is
       c.pause(old);
       await c.advance(2 * ttlMs);
       expect(c.status(old).role).toBe('leader');
-      // It hears nothing of its successor, and can still tell the others what it takes for due.
+      // It receives nothing from its successor, but can still send expiries to the others.
       for (const node of nodes) if (node !== old) c.cut(node, old ?? '');
       c.resume(old);
       await c.advance(1_000);

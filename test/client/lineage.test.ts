@@ -1,9 +1,9 @@
-// Which other cluster of the same origin a client takes for the successor of its own.
+// Which restored cluster of the same origin a client accepts as the successor of its own.
 
 import { expect, test } from 'vitest';
 import { Lineage } from '../../src/client/engine/context.js';
 
-test('only a later one, whose revisions the client cannot know, and none that it has left', () => {
+test('a client accepts only a later cluster whose revisions it has not seen, and never one that it left', () => {
   const lineage = new Lineage();
   lineage.accepted({ clusterId: 'b', earlierIds: ['a'], compactedRevision: 100 });
   const c = { clusterId: 'c', earlierIds: ['a'], compactedRevision: 200 };

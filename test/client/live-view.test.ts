@@ -1,4 +1,4 @@
-// A view over a watch whose nodes say things by hand: what no cluster does often enough to be waited for.
+// A live view over scripted watch frames, for cases that a real cluster produces too rarely.
 
 import { expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
@@ -11,7 +11,7 @@ import { decodeWatchRequest, encodeWatchFrames, type WatchFrame } from '../../sr
 /** One node after the other, each with a stream of its own. */
 class Nodes {
   private readonly readers: StreamReader[] = [];
-  /** From where each of them was to begin. */
+  /** The start position requested from each node. */
   readonly asked: string[] = [];
   readonly engine = {
     alarm: () => ({ set: () => undefined, clear: () => undefined }),
@@ -47,7 +47,7 @@ function part(revision: number, key: string, sub: number, more: boolean): WatchF
   return { kind: 'changes', revision, more, changes: [{ ...change, sub, previous: undefined }] };
 }
 
-test('a set that was cut off is asked for again, and nothing goes on behind what was before it', () => {
+test('an interrupted snapshot is requested again instead of resuming from the earlier position', () => {
   const nodes = new Nodes();
   const view = new OpenLiveView(nodes.engine, queryOf({ current: true }), 1_000);
   nodes.say({ kind: 'resync', revision: 4, reason: 'current' }, { ...record('old', 3), more: false });

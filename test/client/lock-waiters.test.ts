@@ -1,4 +1,4 @@
-// Long lines at a lock: each waiter knows only its nearest blockers, and must still exclude all the others.
+// Long wait queues: each waiter knows only its nearest blockers, and must still exclude all the others.
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type Lock, type LockOptions } from '../../src/client/index.js';
@@ -24,7 +24,7 @@ async function foreignLine(kv: Kvorum, values: readonly string[]): Promise<numbe
   return leases;
 }
 
-/** Starts a waiter, and returns once its key is in line. */
+/** Starts a waiter, and returns once its key is in the wait queue. */
 async function enter(c: TestCluster, kv: Kvorum, options: LockOptions = {}) {
   const before = await kv.count({ prefix: `${name}/` });
   const waiter = { hasLock: false, lock: kv.lock(name, { ttlMs, ...options }) as Promise<Lock> };
@@ -36,7 +36,7 @@ async function enter(c: TestCluster, kv: Kvorum, options: LockOptions = {}) {
   return waiter;
 }
 
-describe('a waiter in a long line', () => {
+describe('a waiter in a long wait queue', () => {
   test.each([
     { what: 'a lock', options: {}, value: '', holders: 1, compacts: false },
     { what: 'a lock without history', options: {}, value: '', holders: 1, compacts: true },
@@ -127,7 +127,7 @@ describe('a waiter in a long line', () => {
   );
 });
 
-describe('the cost of a turn', () => {
+describe('the cost of acquiring a lock', () => {
   async function costOf(waiters: number, clientCount: number, options: LockOptions, hasIdler: boolean) {
     await using c = await testCluster({ nodes: 1 });
     const counts = new RequestCounts();
@@ -148,7 +148,7 @@ describe('the cost of a turn', () => {
   ])('does not grow with the waiters of $what', async ({ options, isShared, hasIdler }) => {
     const few = await costOf(25, isShared ? 1 : 25, options, hasIdler);
     const many = await costOf(75, isShared ? 1 : 75, options, hasIdler);
-    // A cost that is proportional to the line would triple.
+    // A cost proportional to the queue length would triple.
     expect(many.requests).toBeLessThanOrEqual(1.5 * few.requests);
     expect(many.entries).toBeLessThanOrEqual(1.5 * few.entries);
   });

@@ -1,5 +1,5 @@
-// Locks and elections on a cluster in virtual time: who has what, in which order, and what a holder can do
-// that has lost it without knowing.
+// Locks and elections on a cluster in virtual time: mutual exclusion, ordering, and fencing of a holder that
+// has unknowingly lost its lock.
 
 import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Lock, type LockOptions, type Term } from '../../src/client/index.js';
@@ -7,11 +7,11 @@ import { Line } from '../../src/client/recipes/line.js';
 import { Patience } from '../../src/client/patience.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
 
-/** Enters a line and takes the lock without waiting for anybody. */
+/** Enters the wait queue and takes the lock without waiting. */
 const atOnce = { value: '', sampleSize: 4, awaitTurn: () => Promise.resolve() };
 
 describe('a lock', () => {
-  test('is held by one at a time, in the order in which they came', () =>
+  test('has one holder at a time, in arrival order', () =>
     withCluster(async (kv, cluster) => {
       const clients = Array.from({ length: 6 }, (_, i) => cluster.client({ name: `w${i}` }));
       const held: string[] = [];
@@ -44,7 +44,7 @@ describe('a lock', () => {
       expect(await kv.leases()).toEqual([]);
     }));
 
-  test('that was lost without its holder knowing lets nothing through', () =>
+  test('that was lost without its holder knowing fails every guarded write', () =>
     withCluster(async (kv, cluster) => {
       const paused = cluster.client({ name: 'paused' });
       const old = await paused.lock('jobs', { ttlMs: 2_000 });
@@ -81,7 +81,7 @@ describe('a lock', () => {
       await kv.put('state', 'newer', { guard: { key: lock.key, token: lock.token } });
     }));
 
-  test('is given up after a time, at once, or by a signal; and nothing is left in line', () =>
+  test('stops waiting after waitMs, immediately or on a signal, and leaves no key', () =>
     withCluster(async (kv, cluster) => {
       const other = cluster.client({ name: 'other' });
       const lock = await kv.lock('jobs');
@@ -104,7 +104,7 @@ describe('a lock', () => {
       expect(free.isHeld).toBe(true);
     }));
 
-  test('whose lease turns out to be somebody else’s is not held, and leaves no place in line', () =>
+  test('whose lease id belongs to another client is not held, and leaves no key', () =>
     withCluster(async (kv) => {
       await using lease = await kv.lease({ ttlMs: 10_000 });
       const controller = new AbortController();
@@ -123,7 +123,7 @@ describe('a lock', () => {
       while ((await kv.count({ prefix: 'jobs/' })) > 0);
     }));
 
-  test('that is left late, by a stay that was over, is kept by the next stay of the same lease', () =>
+  test('survives the late release of an earlier attempt with the same lease', () =>
     withCluster(async (kv) => {
       await using lease = await kv.lease({ ttlMs: 10_000 });
       const line = new Line(kv, 'jobs', lease);
@@ -149,7 +149,7 @@ describe('a lock', () => {
       expect(lock.token).toBeGreaterThan(lost.token);
     }));
 
-  test('is waited for over any outage, whether the place in line is lost in it or not', () =>
+  test('is waited for through any outage, whether or not the waiter loses its key', () =>
     withCluster(async (kv, cluster) => {
       for (const ttlMs of [5_000, 100_000]) {
         const other = cluster.client({ name: `other${ttlMs}` });
@@ -159,7 +159,7 @@ describe('a lock', () => {
         await using watch = other.watch({ prefix: 'jobs/', readFrom: 'leader' });
         await watch.started;
         await first.release();
-        // It has heard of that, and is cut off before it can look who is first.
+        // It has seen the release, and is cut off before it can read the wait queue.
         for await (const batch of watch) if (batch.events.length > 0) break;
         cluster.partition([`other${ttlMs}`], nodes);
         await cluster.advance(60_000);
@@ -170,7 +170,7 @@ describe('a lock', () => {
       }
     }));
 
-  test('by a lease that is given is held by one task of its client at a time', () =>
+  test('with a given lease is held by one task of its client at a time', () =>
     withCluster(async (kv, cluster) => {
       const lease = await kv.lease({ ttlMs: 10_000 });
       let holders = 0;
@@ -198,7 +198,7 @@ describe('a lock', () => {
       const lease = await kv.lease({ ttlMs: 60_000 });
       const remove = kv.delete.bind(kv);
       let third: Promise<Lock> | undefined;
-      // It comes right behind the write by which the first attempt leaves the line.
+      // It is sent right after the write by which the first attempt leaves the wait queue.
       vi.spyOn(kv, 'delete').mockImplementation((...given) => {
         third ??= kv.lock('jobs', { lease });
         return remove(...given);
@@ -233,19 +233,21 @@ describe('a lock', () => {
   test.each([
     { what: 'bytes', keys: 3, valueBytes: 800_000 },
     { what: 'keys', keys: 5_001, valueBytes: 0 },
-  ])('is taken, as a barrier is passed, above more $what than a transaction reads', ({ keys, valueBytes }) =>
-    withCluster(async (kv) => {
-      const value = new Uint8Array(valueBytes);
-      const steps = Array.from({ length: keys }, (_, i) => ({ put: `users/data/${i}`, value }));
-      await kv.batch(steps.slice(0, 2));
-      await kv.batch(steps.slice(2));
-      const first = await kv.lock('users');
-      expect(await kv.tryLock('users')).toBeUndefined();
-      const second = kv.lock('users');
-      await first.release();
-      await (await second).release();
-      await Promise.all([0, 1].map(() => kv.barrier('users', { parties: 2 })));
-    }),
+  ])(
+    'is acquired, and a barrier passed, with more $what under its name than a transaction may read',
+    ({ keys, valueBytes }) =>
+      withCluster(async (kv) => {
+        const value = new Uint8Array(valueBytes);
+        const steps = Array.from({ length: keys }, (_, i) => ({ put: `users/data/${i}`, value }));
+        await kv.batch(steps.slice(0, 2));
+        await kv.batch(steps.slice(2));
+        const first = await kv.lock('users');
+        expect(await kv.tryLock('users')).toBeUndefined();
+        const second = kv.lock('users');
+        await first.release();
+        await (await second).release();
+        await Promise.all([0, 1].map(() => kv.barrier('users', { parties: 2 })));
+      }),
   );
 
   test('whose key was deleted is over when its guard fails', () =>
@@ -300,7 +302,7 @@ describe('a lock', () => {
       expect([outer, inner, deeper].every(({ isHeld }) => isHeld)).toBe(true);
     }));
 
-  test('of which so many may be held, or that is shared, waits for whom it must', () =>
+  test('with permits, or in shared mode, waits for exactly the conflicting holders', () =>
     withCluster(async (kv, cluster) => {
       const other = cluster.client({ name: 'other' });
       const isFree = async (name: string, options: LockOptions): Promise<boolean> => {
@@ -324,7 +326,7 @@ describe('a lock', () => {
       expect(await isFree('rw', {})).toBe(false);
       const writer = other.lock('rw');
       await cluster.waitFor(async () => (await kv.count({ prefix: 'rw/' })) === 3);
-      // Whoever comes later waits behind it, or it would wait for ever.
+      // Later callers wait after it; otherwise it would starve.
       expect(await isFree('rw', { shared: true })).toBe(false);
       for (const reader of readers) await reader.release();
       await (await writer).release();
@@ -333,7 +335,7 @@ describe('a lock', () => {
 });
 
 describe('an election', () => {
-  test('is stood for again after any outage', () =>
+  test('is re-entered after any outage', () =>
     withCluster(async (kv, cluster) => {
       const other = cluster.client({ name: 'other' });
       const tokens: number[] = [];
@@ -350,7 +352,7 @@ describe('an election', () => {
       expect(await leading).toBe('done');
     }));
 
-  test('has one leader at a time, whom everybody can see', () =>
+  test('has one leader at a time, which every client can observe', () =>
     withCluster(async (kv, cluster) => {
       const [a, b] = [cluster.client({ name: 'a' }), cluster.client({ name: 'b' })];
       const seen: (string | undefined)[] = [];
@@ -405,7 +407,7 @@ describe('an election', () => {
       expect(await Promise.all(both)).toMatchObject([{ code: 'ABORTED' }, { code: 'ABORTED' }]);
     }));
 
-  test('without a leader is told once, whatever else is written under its name', () =>
+  test('without a leader is reported once, whatever else is written under its name', () =>
     withCluster(async (kv) => {
       const leaders = kv.leader('scheduler')[Symbol.asyncIterator]();
       expect(await leaders.next()).toEqual({ done: false, value: undefined });
@@ -416,7 +418,7 @@ describe('an election', () => {
     }));
 });
 
-describe('a lock that is only tried', () => {
+describe('tryLock', () => {
   test('is given when it is free, and leaves nothing behind when it is not', () =>
     withCluster(async (kv, cluster) => {
       const other = cluster.client();
@@ -440,7 +442,7 @@ describe('a lock that is only tried', () => {
       expect((await errorOf(kv.tryLock('jobs', { lease }))).code).toBe('LEASE_NOT_FOUND');
     }));
 
-  test('by a lease that is given fails in the time of a call when nobody answers, each time', () =>
+  test('with a given lease fails within the call timeout each time the cluster does not respond', () =>
     withCluster(async (kv, cluster) => {
       const cut = cluster.client({ name: 'cut', timeoutMs: 2_000 });
       const lease = await cut.lease({ ttlMs: 30_000 });
@@ -454,7 +456,7 @@ describe('a lock that is only tried', () => {
       expect(await kv.count()).toBe(0);
     }));
 
-  test('is not taken for held when nobody answers', () =>
+  test('does not report the lock as held when the cluster does not respond', () =>
     withCluster(async (kv, cluster) => {
       await kv.put('a', '1');
       for (const node of nodes) cluster.pause(node);

@@ -1,5 +1,5 @@
-// A write is done, its answer is lost, and the client sends it again: soon, behind a compaction, or when its
-// session has ended. It is never done twice, and the caller is told what can still be known.
+// A write is applied, its response is lost, and the client retries: promptly, after a compaction, or after
+// its session has expired. It is never applied twice, and the caller learns what can still be known.
 
 import { expect, test } from 'vitest';
 import type { IncrementResult, Kvorum } from '../../src/client/index.js';
@@ -7,7 +7,7 @@ import { kvLimits } from '../../src/kv/commands.js';
 import type { TestCluster } from '../../src/sim/index.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
 
-/** Counts from 1 to 2, and sends that again after `meanwhile`. */
+/** Increments from 1 to 2, and retries that write after `meanwhile`. */
 async function countAgain(
   kv: Kvorum,
   c: TestCluster,
@@ -27,13 +27,13 @@ async function countAgain(
   return counting;
 }
 
-test('it is answered as the first time (etcd#18424)', () =>
+test('a retry gets the same response as the first attempt (etcd#18424)', () =>
   withCluster(async (kv, c) => {
     expect(await countAgain(kv, c)).toMatchObject({ value: 2, revision: 2 });
     expect((await kv.get('count'))?.text()).toBe('2');
   }));
 
-test('behind a compaction it is told that it was done, and that its results are gone', () =>
+test('a retry after a compaction reports that the write was applied and its results are gone', () =>
   withCluster(async (kv, c) => {
     const compact = async (): Promise<void> => kv.compact((await kv.increment('count', 10)).revision);
     expect(await errorOf(countAgain(kv, c, compact))).toMatchObject({
@@ -44,7 +44,7 @@ test('behind a compaction it is told that it was done, and that its results are 
     expect((await kv.get('count'))?.text()).toBe('12');
   }));
 
-test('behind the end of its session its outcome is unknown (dissertation §6.3)', () =>
+test('a retry after the session has expired has an unknown outcome (dissertation §6.3)', () =>
   withCluster(async (kv, c) => {
     const error = await errorOf(countAgain(kv, c, () => c.advance(2 * kvLimits.sessionLifeMs)));
     expect(error).toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' });

@@ -1,5 +1,5 @@
-// Recipes whose client stands still between any two of their steps, for longer than its lease lives: others
-// go on without it, and when it is back it can break nothing.
+// Pauses a recipe's client between any two steps for longer than its lease's TTL. Others proceed without it,
+// and it can break nothing when it resumes.
 
 import { expect, test } from 'vitest';
 import { KvorumError, type KvorumClient, type LockOptions, type Term } from '../../src/client/index.js';
@@ -14,7 +14,7 @@ const ttlMs = 1_000;
  */
 interface Recipe {
   readonly name: string;
-  /** Of a semaphore: the other client takes them all. */
+  /** For a semaphore; the other client takes all permits. */
   readonly places?: number;
   run(kv: KvorumClient, c: TestCluster): Promise<unknown>;
 }
@@ -64,7 +64,7 @@ const recipes: readonly Recipe[] = [
 /** Steps take some milliseconds each: sooner or later each of them is met. */
 const pausedAfterMs = Array.from({ length: 24 }, (_, i) => 1.5 * i);
 
-test.each(recipes)('$name may stand still at any moment', async ({ run, places }) => {
+test.each(recipes)('$name is safe when paused at any moment', async ({ run, places }) => {
   let overtaken = 0;
   for (const [seed, afterMs] of pausedAfterMs.entries()) {
     await using c = await testCluster({ nodes: 3, seed });
@@ -133,7 +133,7 @@ async function atEachMoment(run: (story: Story) => Promise<string>): Promise<str
   return [...ends].sort();
 }
 
-test('who stands still at a barrier does not count, and does not pass it alone', async () => {
+test('a paused party does not count at a barrier, and does not pass it alone', async () => {
   const options = { parties: 2, ttlMs };
   const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
     const { ending } = await stop(slow.barrier('jobs', { ...options, waitMs: 4 * ttlMs }));
@@ -144,7 +144,7 @@ test('who stands still at a barrier does not count, and does not pass it alone',
   expect(ends).toEqual(['LEASE_NOT_FOUND', 'TIMEOUT']);
 });
 
-test('the job of a worker that stands still is done by exactly one', async () => {
+test('the job of a paused worker is completed exactly once', async () => {
   const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
     await using queue = kv.queue('jobs', { ttlMs });
     await queue.push('job');
@@ -165,7 +165,7 @@ test('the job of a worker that stands still is done by exactly one', async () =>
   expect(ends).toEqual(['GUARD_FAILED', 'TIMEOUT', 'done']);
 });
 
-test('what is kept by one who stands still goes, and is there again when he is', async () => {
+test('the registration of a paused client expires, and returns when the client resumes', async () => {
   const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
     const keeping = slow.keep((lease) => slow.put('jobs/slow', '', { lease }), { ttlMs });
     const { ending } = await stop(keeping);

@@ -1,6 +1,6 @@
-// The states of a request, all of them against everything that can happen to one: what is allowed and what
-// the outcome is then, and that anything else is an assertion. A write is prepared in each state, with and
-// without an earlier copy that may still take effect.
+// Tests every transition of a request in every state: allowed ones give the expected outcome, and all others
+// fail an assertion. A write is prepared in each state, with and without an earlier copy that may still take
+// effect.
 
 import { describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
@@ -84,7 +84,7 @@ interface Row {
   readonly path: readonly ActionName[];
   /** What is allowed, and the state and outcome after it. */
   readonly next: Partial<Record<ActionName, string>>;
-  /** The ends of a caller who gives up, and of one whose time is over, with a leader known. */
+  /** The errors after a cancel and after a timeout, with a known leader. */
   readonly cancelled: string;
   readonly timeout: string;
 }
@@ -224,7 +224,7 @@ describe.each(Object.entries(table))('a write that is %s', (_name, row) => {
     }
   });
 
-  test('ends of a caller who does not wait', () => {
+  test('reports the right error when cancelled or timed out', () => {
     const { request } = prepared(row);
     const cancelled = givenUp(request, 'ABORTED', 'the call was aborted', undefined);
     expect(`${cancelled.code} ${cancelled.outcome}`).toBe(row.cancelled);
@@ -248,7 +248,7 @@ test('a read never has an effect, whatever becomes of it', () => {
   expect(() => request.stamp(bench.session, 1)).toThrow(AssertionError);
 });
 
-test('readers see by the state what there is to see', () => {
+test('the state determines which fields are visible', () => {
   const bench = prepared(table['in the next message'] as Row);
   const { request } = bench;
   if (request.state !== 'sent') throw new Error(request.state);
@@ -258,7 +258,7 @@ test('readers see by the state what there is to see', () => {
   expect([request.hasLeft, request.sentAtMs]).toEqual([true, 5]);
 });
 
-test('a delayed request tells its engine when its time has come, and not after it was woken or done', () => {
+test('a delayed request notifies its engine when the back-off ends, but not after it was woken or completed', () => {
   const bench = prepared(table['delayed'] as Row);
   bench.world.run(99);
   expect(bench.told).toEqual([]);
@@ -273,7 +273,7 @@ test('a delayed request tells its engine when its time has come, and not after i
   }
 });
 
-test('what the frame carries: the time that is left, and the same stamp at each try', () => {
+test('the frame of each attempt carries the remaining time and the same stamp', () => {
   const bench = prepared(table['sent, a copy lost'] as Row);
   const { request } = bench;
   expect(request.frame(9, bench.world.nowMs + 400)).toMatchObject({
@@ -288,7 +288,7 @@ test('what the frame carries: the time that is left, and the same stamp at each 
   expect(bench.told).toEqual(['cancel why', 'deadline']);
 });
 
-test('a raise of the format level may have been carried out by every copy that is not answered', () => {
+test('every copy of a format upgrade without a response may have taken effect', () => {
   const outcomeAfter = (...path: ActionName[]): Outcome => {
     const bench = new Bench('raise');
     for (const action of path) actions[action](bench);

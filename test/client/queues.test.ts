@@ -4,7 +4,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-bench.js';
 
 describe('a queue', () => {
-  test('gives each job to one at a time, the oldest first', () =>
+  test('gives each job to one worker at a time, oldest first', () =>
     withCluster(async (kv, cluster) => {
       const workers = ['a', 'b', 'c'].map((name) => cluster.client({ name }));
       const taken: string[] = [];
@@ -28,7 +28,7 @@ describe('a queue', () => {
       expect(await kv.count()).toBe(0);
     }));
 
-  test('gives a job again whose worker died, who then cannot end it', () =>
+  test('redelivers the job of a dead worker, which then cannot complete it', () =>
     withCluster(async (kv, cluster) => {
       const dying = cluster.client({ name: 'dying' });
       const lost = dying.queue('mail', { ttlMs: 2_000 });
@@ -118,7 +118,7 @@ describe('a queue', () => {
       expect(await kv.count({ prefix: 'mail/claims/' })).toBe(0);
     }));
 
-  test('does not say of a lost job that nobody has it', () =>
+  test('does not report a lost job as a lock without a holder', () =>
     withCluster(async (kv) => {
       await using queue = kv.queue('mail');
       await queue.push('letter');
@@ -130,7 +130,7 @@ describe('a queue', () => {
     }));
 });
 
-test('nobody passes a barrier before all have come, and then everybody does', () =>
+test('no party passes a barrier before all have arrived, and then all do', () =>
   withCluster(async (kv, cluster) => {
     const clients = ['a', 'b', 'c', 'd'].map((name) => cluster.client({ name }));
     const passed: string[] = [];

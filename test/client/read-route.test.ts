@@ -1,6 +1,6 @@
-// Who is asked first for a linearizable read: the leader, unless a follower is measured to be quicker.
-// And how near nodes share the reads for the nearest.
-// Time is virtual; n1 leads, and requests are those that the public client makes of its options.
+// Read routing: linearizable reads prefer the leader unless a follower is measurably faster, and nearby nodes
+// share `nearest` reads. Time is virtual, n1 leads, and requests are built from options as the public client
+// builds them.
 
 import { expect, test } from 'vitest';
 import type { ReadOptions } from '../../src/client/options.js';
@@ -27,7 +27,7 @@ class Reader extends Harness {
     return this.cluster.nodes[1] as ClusterNode;
   }
 
-  /** So many gets, one after the other; how many each node was asked. */
+  /** Sends `count` gets in sequence, and returns how many each node received. */
   read(count: number, options: ReadOptions = {}, pauseMs = 0): number[] {
     const { cluster, engine, world } = this;
     for (const { received } of cluster.nodes) received.length = 0;
@@ -74,7 +74,7 @@ test.each([0, 50])('among equally near nodes none is tried, when the leader take
   expect(reader.read(600, {}, 30)).toEqual([600, 0, 0]);
 });
 
-test('a follower that is only a little quicker is tried and not taken, but kept once it was', () => {
+test('a slightly faster follower is tried but not chosen, yet stays preferred if it already was', () => {
   expect(new Reader([80, 2, 200], 62).read(600)).toEqual([598, 2, 0]);
   const reader = withFollower();
   reader.near.getMs = 62;

@@ -1,6 +1,5 @@
-// The table of retries and ambiguity: every answer a node may give, to a request that was or was not sent
-// before, with and without time left. A write that was sent before may have taken effect, whatever the last
-// node says.
+// The retry policy: every response that a node may give, to a first attempt or a retry, with and without time
+// left. A write that was sent before may have taken effect, whatever the last node reports.
 
 import { describe, expect, test } from 'vitest';
 import type { ErrorCode, Outcome } from '../../src/base/errors.js';
@@ -84,11 +83,11 @@ describe.each([false, true])('a write, sent before: %s,', (sentBefore) => {
     const run = (code: string, outcome: Outcome, once: boolean): string =>
       verdictOf({ code, outcome, sentBefore, once }, 'put', firstOfSession);
 
-    test.each(followed)('is sent again after %s while there is time', (code) => {
+    test.each(followed)('is retried after %s while there is time', (code) => {
       for (const outcome of outcomes) expect(run(code, outcome, true)).toBe('OK');
     });
 
-    test.each(followed)('ends at its deadline when %s is all it hears', (code) => {
+    test.each(followed)('ends at its deadline when every response is %s', (code) => {
       const ended = code === 'OVERLOADED' ? 'OVERLOADED' : 'UNAVAILABLE';
       expect(run(code, 'none', false)).toBe(`${ended} ${sentBefore ? 'unknown' : 'none'}`);
       expect(run(code, 'unknown', false)).toBe(`${ended} unknown`);
@@ -105,7 +104,7 @@ describe.each([false, true])('a write, sent before: %s,', (sentBefore) => {
     });
 
     test('goes to a new session after SESSION_EXPIRED only when no copy of it can be anywhere', () => {
-      // Whatever outcome the node names: it judged this copy and did not execute it.
+      // Whatever outcome the node reports, it processed this copy without executing it.
       for (const outcome of outcomes) {
         expect(run('SESSION_EXPIRED', outcome, true)).toBe(sentBefore ? 'SESSION_EXPIRED unknown' : 'OK');
       }
@@ -113,11 +112,11 @@ describe.each([false, true])('a write, sent before: %s,', (sentBefore) => {
 
     test('is denied for a lease at once, and for its session as after SESSION_EXPIRED', () => {
       expect(run('DENIED', 'none', true)).toBe(`DENIED ${sentBefore ? 'unknown' : 'none'}`);
-      // Whoever else owns the session has judged nothing for this client.
+      // If another identity owns the session, the response proves nothing about earlier copies.
       expect(run('DENIED', 'unknown', true)).toBe(sentBefore ? 'DENIED unknown' : 'OK');
     });
 
-    test('cannot tell what STALE means while its caller waits', () => {
+    test('has an unknown outcome after STALE while its caller waits', () => {
       for (const outcome of outcomes) expect(run('STALE', outcome, true)).toBe('STALE unknown');
     });
   });
@@ -127,7 +126,7 @@ describe.each([false, true])('a read, sent before: %s,', (sentBefore) => {
   const run = (code: string, outcome: Outcome, once: boolean): string =>
     verdictOf({ code, outcome, sentBefore, once }, 'get');
 
-  test.each(followed)('is sent again after %s', (code) => {
+  test.each(followed)('is retried after %s', (code) => {
     for (const outcome of outcomes) expect(run(code, outcome, true)).toBe('got');
     const ended = code === 'OVERLOADED' ? 'OVERLOADED' : 'UNAVAILABLE';
     expect(run(code, 'unknown', false)).toBe(`${ended} none`);
@@ -138,7 +137,7 @@ describe.each([false, true])('a read, sent before: %s,', (sentBefore) => {
   });
 });
 
-describe('a write that hears nothing', () => {
+describe('a write without a response', () => {
   test('ends with TIMEOUT, and may have taken effect', () => {
     expect(verdictOf({ code: 'NO_SPACE', outcome: 'none', sentBefore: true, once: false }, 'put')).toBe(
       'NO_SPACE unknown',
@@ -153,7 +152,7 @@ describe('a write that hears nothing', () => {
     expect(call.error.message).toContain('1000 ms');
   });
 
-  test('ends with UNAVAILABLE without effect when nobody could be asked', () => {
+  test('ends with UNAVAILABLE without effect when no node was reachable', () => {
     const harness = new Harness();
     for (const node of harness.cluster.nodes) node.isUp = false;
     const call = harness.put('k', 'v', 1_000);

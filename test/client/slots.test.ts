@@ -38,7 +38,7 @@ describe('slots', () => {
     putOne(harness, 'a');
     putOne(harness, 'b');
     harness.world.run(46_000);
-    // Nobody hears the answer to the first write of the next session.
+    // The response to the next session's first write is lost.
     harness.cluster.commitMs = () => 50;
     const unheard = harness.put('key', 'c', 30);
     harness.world.run(100);

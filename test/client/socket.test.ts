@@ -38,7 +38,7 @@ test('many calls at once over one connection', async () => {
   await client.put('k'.repeat(4_096), new Uint8Array(1_048_576));
 });
 
-test('a connection that is lost with the answer costs nothing and doubles nothing', async () => {
+test('a connection that is lost before the response neither fails nor duplicates the write', async () => {
   const server = await startServer();
   const client = await startClient(server);
   await client.put('warm', 'up');
@@ -58,7 +58,7 @@ test('a server that restarts is found again', async () => {
 });
 
 test('connect fails with UNAVAILABLE naming every address; lazy leaves that to the calls', async () => {
-  // Accepts connections and never says a word.
+  // Accepts connections and never responds.
   const mute: Server = createServer((socket) => socket.on('error', () => undefined).resume());
   await new Promise<void>((resolve) => mute.listen(0, '127.0.0.1', resolve));
   closing.push(() => new Promise((resolve) => mute.close(resolve)));
@@ -66,7 +66,7 @@ test('connect fails with UNAVAILABLE naming every address; lazy leaves that to t
   const gone = await startServer();
   await gone.stop();
   const endpoints = [gone.endpoint, `127.0.0.1:${mutePort}`];
-  // Time enough to hear from the one that is gone; the other one it is to wait for in vain.
+  // Long enough for the stopped server's dial to fail, while the silent one times out.
   const failed = connect({ endpoints, timeoutMs: 2_000 });
   await expect(failed).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
   await expect(failed).rejects.toThrow(

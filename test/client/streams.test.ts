@@ -202,12 +202,12 @@ test('a stream that is closed is closed at the node, and what was under way is i
   expect(reader.payloads).toHaveLength(1);
   expect(reader.ends).toEqual([]);
   expect([...sources.values()].map(({ isClosed }) => isClosed)).toEqual([true]);
-  // Nobody was blamed for the late frames.
+  // The late frames did not close the connection.
   expect(harness.world.links).toHaveLength(links);
   expect(harness.world.openLinks).toHaveLength(3);
 });
 
-describe('what breaks the rules costs the connection and nothing else', () => {
+describe('a protocol violation closes only its connection', () => {
   const cases: [string, (streamId: number) => ServerFrame[], RegExp][] = [
     ['a frame that is left out', (id) => [dataFrame(id, 3, 1)], /frame 3 of stream \d+ came where 2 was due/],
     ['a frame that comes twice', (id) => [dataFrame(id, 1, 1)], /frame 1 of stream \d+ came where 2 was due/],
@@ -273,7 +273,7 @@ describe('what breaks the rules costs the connection and nothing else', () => {
     expect(other.payloads).toHaveLength(1);
   });
 
-  test('a reader that consumes what it never got is a bug of this side', () => {
+  test('consuming more than was received fails an assertion', () => {
     const harness = connected();
     serve(harness, [10]);
     const reader = open(harness, 5);
@@ -283,14 +283,14 @@ describe('what breaks the rules costs the connection and nothing else', () => {
   });
 });
 
-describe('streams that cannot be, or be any more', () => {
+describe('streams that cannot be opened or are lost', () => {
   test('a lost connection ends its streams, and a frame of them on the next one is a fault', () => {
     const harness = connected();
     serve(harness, [10, 10]);
     const reader = open(harness, 5, 'leaderOnly');
     const second = open(harness, 5, 'leaderOnly');
     harness.world.run(20);
-    // Whoever ends touches the other streams of the connection; nothing of that may reach the next link.
+    // An end callback uses the connection's other streams; none of that may reach the next link.
     second.onData = () => undefined;
     const ended = reader.ends;
     const { end } = reader;

@@ -24,7 +24,7 @@ function standStill(durationMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs);
 }
 
-test('an answer that has arrived is read before a late deadline is believed', async () => {
+test('a response that has arrived is read before a delayed deadline fires', async () => {
   const server = await startServer();
   const kv = await connect({ endpoints: [server.endpoint], timeoutMs: patienceMs });
   closing.unshift(() => kv.close());
@@ -36,7 +36,7 @@ test('an answer that has arrived is read before a late deadline is believed', as
 });
 
 test('after a suspend, what was never sent goes over a new connection, in a new session', async () => {
-  // Of the platform before the client takes its functions: the wall clock alone sees the suspend.
+  // Patched before the client captures the platform's functions. Only the wall clock sees the suspension.
   let suspendedMs = 0;
   const wallMs = Date.now.bind(Date);
   vi.spyOn(Date, 'now').mockImplementation(() => wallMs() + suspendedMs);

@@ -27,9 +27,9 @@ export class TinyServer {
   answered: () => void = () => undefined;
   paths = new Set<string | undefined>();
   nodeId = 'n1';
-  /** Beside this one, as it tells its clients. */
+  /** The other members that it advertises to clients. */
   otherMembers: readonly Member[] = [];
-  /** What it speaks TLS with; `undefined`: it does not. From the next start on. */
+  /** TLS options, applied at the next start; `undefined` disables TLS. */
   tls: ServerOptions | undefined;
   /** Every connection that got through the handshake. */
   readonly secured: TLSSocket[] = [];

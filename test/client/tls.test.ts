@@ -1,5 +1,5 @@
-// The client over TLS, against small servers in this process: whom it believes and in which words it refuses
-// others, that nobody hears a byte of it before, and that credentials are renewed while it runs.
+// The client over TLS, against small in-process servers: which nodes it trusts, how it reports rejections,
+// that it sends nothing before verification, and that credentials are reloaded while it runs.
 
 import { createPrivateKey } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -51,7 +51,7 @@ async function startListener(tls: ServerTls): Promise<{ endpoint: string; heard:
   return { endpoint: `127.0.0.1:${(server.address() as { port: number }).port}`, heard };
 }
 
-/** What a client says became of the address, once it knows. */
+/** Waits for the client's error for the address, and returns it. */
 async function reasonOf(endpoint: string, options: Partial<ConnectOptions> = {}): Promise<string> {
   const kv = await connect({ endpoints: [endpoint], lazy: true, ...options });
   closing.unshift(() => kv.close());
@@ -109,7 +109,7 @@ describe('a client with a certificate of the cluster', () => {
     ],
     ['a certificate that has expired', /it has expired/, () => issued(shop, 'node/n1', { during: expired })],
     ['one that is not valid yet', /not valid yet/, () => issued(shop, 'node/n1', { during: early })],
-  ])('refuses %s before it says a word', async (_what, words, shown) => {
+  ])('rejects %s before sending any data', async (_what, words, shown) => {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const { endpoint, heard } = await startListener({ ...shown(), maxVersion });
       const reason = await reasonOf(endpoint, { tls: user });
@@ -121,7 +121,7 @@ describe('a client with a certificate of the cluster', () => {
     }
   });
 
-  test('does not wait in connect when it believes no endpoint, and does while one may be good', async () => {
+  test('fails connect immediately when it trusts no endpoint, and waits while one may be valid', async () => {
     const { endpoint } = await startListener(issued(stranger, 'node/n1'));
     for (const tls of [user, () => user]) {
       expect(await errorOf(connect({ endpoints: [endpoint], tls, timeoutMs: 5_000 }))).toMatchObject({
@@ -137,7 +137,7 @@ describe('a client with a certificate of the cluster', () => {
     await expect(connect({ ...options, timeoutMs: 200 })).rejects.toThrow('no leader answered within');
   });
 
-  test('sends its request to a node that has proved who it is', async () => {
+  test('sends its request to a verified node', async () => {
     const { endpoint, heard } = await startListener(node);
     await using kv = await connect({ endpoints: [endpoint], tls: user, lazy: true });
     await until(() => heard.join('').startsWith('GET /client HTTP/1.1'), 'the request');
@@ -145,10 +145,10 @@ describe('a client with a certificate of the cluster', () => {
   });
 });
 
-describe('a client without one', () => {
+describe('a client without a certificate', () => {
   const tls = { ca: shop.pem };
 
-  test('goes by the host that it dials, or by the name that it is given', async () => {
+  test('verifies the dialed host name, or the configured server name', async () => {
     const server = await startServer(local);
     await using kv = await connect({ endpoints: [`wss://${server.endpoint}`], tls, timeoutMs: patienceMs });
     await kv.put('k', 'v');
@@ -185,14 +185,14 @@ describe('a client without one', () => {
     expect(heard).toEqual([]);
   });
 
-  test('asks the authorities of Node about wss://', async () => {
+  test('uses the default CAs of Node for wss://', async () => {
     const { endpoint, heard } = await startListener(local);
     expect(await reasonOf(`wss://${endpoint}`)).toMatch(/its CA is not trusted here/);
     expect(heard).toEqual([]);
   });
 });
 
-describe('says what it met', () => {
+describe('the error describes', () => {
   test('a node without TLS, and one with it', async () => {
     const plain = await startServer();
     expect(await reasonOf(plain.endpoint, { tls: user })).toMatch(/^does not speak TLS: a node without it/);
@@ -231,7 +231,7 @@ describe('says what it met', () => {
 });
 
 describe('a session', () => {
-  test('is never taken up again, whatever the node offers', async () => {
+  test('is never resumed, whatever the node offers', async () => {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const server = await startServer({ ...node, maxVersion });
       await using kv = await connect({ endpoints: [server.endpoint], tls: user, timeoutMs: patienceMs });
@@ -245,7 +245,7 @@ describe('a session', () => {
     }
   });
 
-  test('that was taken up all the same proves nothing', async () => {
+  test('that was resumed anyway is rejected', async () => {
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
     closing.push(() => reused.mockRestore());
     const { endpoint, heard } = await startListener(issued(shop, 'node/n1', { cluster: 'wares' }));
@@ -324,7 +324,7 @@ describe('certificates and keys', () => {
     for (const line of bare.trim().split('\n')) expect(inspect(error)).not.toContain(line);
   });
 
-  test('that a function never gives end with the time or the signal of connect', async () => {
+  test('from a function that never resolves end with the timeout or signal of connect', async () => {
     const options = { endpoints: ['127.0.0.1:1'], tls: () => new Promise<TlsOptions>(() => undefined) };
     await expect(connect({ ...options, timeoutMs: 20 })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
     const signal = AbortSignal.timeout(20);
@@ -334,7 +334,7 @@ describe('certificates and keys', () => {
 });
 
 describe('a function that gives credentials', () => {
-  test('is asked again when those that there are do not hold any more', async () => {
+  test('is called again when the current credentials are no longer valid', async () => {
     const server = await startServer(node);
     let authority: TestAuthority = shop;
     let asked = 0;
@@ -356,7 +356,7 @@ describe('a function that gives credentials', () => {
   /** Named by their cluster. */
   const named = (cluster: string): TlsCredentials => ({ cluster }) as TlsCredentials;
 
-  test('is asked once a minute at most, or a second after a failure or a loss', async () => {
+  test('is called at most once a minute, or a second after a failure or lost connection', async () => {
     let nowMs = 0;
     let asked = 0;
     const ask = (): Promise<TlsCredentials> => Promise.resolve(named(`${++asked}`));
@@ -375,13 +375,13 @@ describe('a function that gives credentials', () => {
     expect(await clusterAt(120_998)).toBe('2');
     expect(await clusterAt(120_999)).toBe('3');
     expect(await clusterAt(180_998)).toBe('3');
-    // Whoever had taken them may not any more.
+    // The node may no longer accept them.
     source.lost();
     expect(await clusterAt(180_998)).toBe('4');
     expect(await clusterAt(189_000)).toBe('4');
   });
 
-  test('holds nobody up, and what it cannot give is a warning', async () => {
+  test('never blocks a dial for long, and its failure becomes a warning', async () => {
     const warnings: string[] = [];
     const onWarning = ({ name, message }: Error): void => void warnings.push(`${name}: ${message}`);
     process.on('warning', onWarning);
@@ -392,7 +392,7 @@ describe('a function that gives credentials', () => {
     const source = new CredentialSource(named('old'), ask, () => nowMs);
     const current = async (): Promise<string | undefined> => (await source.current()).cluster;
     nowMs = 60_000;
-    // Waits a while, and goes on with what there is.
+    // Waits briefly, then continues with the current credentials.
     expect(await current()).toBe('old');
     source.failed(named('0'));
     nowMs = 119_999;
@@ -401,7 +401,7 @@ describe('a function that gives credentials', () => {
     nowMs = 120_000;
     const waiting = current();
     await until(() => answers.length === 2, 'the second question');
-    // An answer that comes too late counts no more.
+    // A result that arrives too late is ignored.
     answers[0]?.(named('late'));
     answers[1]?.(Promise.reject(new Error('no vault')));
     expect(await waiting).toBe('old');

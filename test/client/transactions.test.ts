@@ -1,5 +1,5 @@
-// Transactions through the client, on a simulated cluster: what callers give and get, that functions are run
-// again until nobody was faster, and that money is neither made nor lost while leaders change.
+// Transactions on a simulated cluster: arguments and results, retries of functions after conflicts, and
+// conservation of account balances during leader changes.
 
 import { describe, expect, test } from 'vitest';
 import { type Kvorum, type Transaction } from '../../src/client/index.js';
@@ -15,7 +15,7 @@ const codeOf = async (call: () => Promise<unknown>): Promise<unknown> => {
 };
 
 describe('txn', () => {
-  test('does one branch, and tells of each of its steps', async () => {
+  test('executes one branch and returns the result of each step', async () => {
     await using cluster = await testCluster({ nodes: 3 });
     const kv = cluster.client();
     await kv.batch([
@@ -44,7 +44,7 @@ describe('txn', () => {
     expect(apple?.entry?.text()).toBe('3');
     expect(pear?.deleted).toBe(1);
     expect(stock?.entries?.map((entry) => [entry.keyText, entry.text()])).toEqual([['stock/apple', '2']]);
-    // It is judged by the state before the whole transaction.
+    // It is evaluated against the state before the whole transaction.
     expect(inner?.transaction?.succeeded).toBe(false);
     expect(inner?.transaction?.results[0]?.entry?.text()).toBe('apple');
     const again = await kv.txn(order);
@@ -98,7 +98,7 @@ describe('txn', () => {
       { success: [{ put: 'a', value: '' }, { delete: { prefix: 'a' } }] },
       /puts the key "a" and writes it/,
     ],
-  ])('refuses %s, naming the place', async (_name, given, words) => {
+  ])('rejects %s, naming the path', async (_name, given, words) => {
     await using cluster = await testCluster({ nodes: 1 });
     const kv = cluster.client();
     const error = await codeOf(() => kv.txn(given as Transaction));
@@ -128,7 +128,7 @@ describe('transact', () => {
   const number = async (read: Promise<{ text(): string } | undefined>): Promise<number> =>
     Number((await read)?.text() ?? 0);
 
-  test('reads one moment with its own writes, and writes nothing when it throws', async () => {
+  test('reads one snapshot plus its own writes, and writes nothing when it throws', async () => {
     await using cluster = await testCluster({ nodes: 3 });
     const [kv, other] = [cluster.client(), cluster.client()];
     await kv.batch([
@@ -177,7 +177,7 @@ describe('transact', () => {
     expect(seen).toEqual([undefined, undefined, 0]);
   });
 
-  test('tells which keys others were faster with', async () => {
+  test('names the keys that conflicted', async () => {
     await using cluster = await testCluster({ nodes: 1 });
     const [kv, other] = [cluster.client(), cluster.client()];
     const error = await codeOf(() =>
@@ -259,7 +259,7 @@ describe('transact', () => {
 });
 
 describe('a function', () => {
-  test('reads what was written when it asked, whatever it writes meanwhile', async () => {
+  test('reads its own writes as of the call, whatever it writes meanwhile', async () => {
     await using cluster = await testCluster();
     const kv = cluster.client();
     await kv.batch([
@@ -290,7 +290,7 @@ describe('a function', () => {
   });
 });
 
-test('many keys that say when they were written are told in their order', async () => {
+test('stamped keys are returned in write order', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   const inner = `q/${'1'.padStart(16, '0')}`;
@@ -301,7 +301,7 @@ test('many keys that say when they were written are told in their order', async 
   expect(results.map(({ entry }) => entry?.text())).toEqual(prefixes.map((_, n) => String(n)));
 });
 
-test('steps that change a value tell what it was before', async () => {
+test('steps that change a value return the previous entry', async () => {
   await using c = await testCluster();
   const kv = c.client();
   await kv.batch(['a', 'b', 'c', 'd'].map((put) => ({ put, value: '5' })));

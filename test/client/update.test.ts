@@ -1,5 +1,5 @@
-// Updates: what they give, how they end, and that they share one hot key fairly. On a whole cluster in
-// virtual time, by what users see alone.
+// Updates: results, errors, and fairness on one hot key. Tested through the public API on a cluster in
+// virtual time.
 
 import { describe, expect, test } from 'vitest';
 import type { Entry, Kvorum, KvorumError } from '../../src/client/index.js';
@@ -23,7 +23,7 @@ test('gives the entry as it is then, exactly as it can be read', async () => {
   expect(await kv.update('k', increment)).toMatchObject({ version: 1, createRevision: 5, modRevision: 5 });
 });
 
-test('what the function throws ends it, changes nothing, and holds up nobody', async () => {
+test('an exception in the function ends the update, changes nothing and blocks no other update', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   await kv.put('stock', '0');
@@ -118,7 +118,7 @@ test('a write of unknown outcome is not repeated', async () => {
   expect([calls, (await kv.get('k'))?.text()]).toEqual([1, '1']);
 });
 
-test('in a line nobody sees what another caller did to an entry, nor what was before its call', async () => {
+test("a queued update sees neither another caller's changes to an entry object nor a state from before its call", async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const [kv, other] = [cluster.client(), cluster.client()];
   const spoil = (entry: Entry | undefined): void => void entry?.value.fill(0x39);
@@ -133,7 +133,7 @@ test('in a line nobody sees what another caller did to an entry, nor what was be
   });
   await Promise.all(line);
   expect((await kv.get('k'))?.text()).toBe('40');
-  // The client takes itself for alone; then somebody writes while an update is under way.
+  // The client assumes no contention; then another client writes during an update.
   const writing = kv.update('k', increment);
   const { revision } = await other.put('k', '0');
   const seen: number[] = [];
@@ -165,7 +165,7 @@ describe('one hot key', () => {
 
   const mean = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0) / numbers.length;
 
-  test('256 loops of four clients: half the rate of one writer, and nobody waits for long', async () => {
+  test('256 loops of four clients reach half the rate of one writer, and none waits long', async () => {
     await using cluster = await testCluster({ nodes: 3 });
     const clients = await clientsOf(cluster);
     const beginMs = cluster.now;
@@ -179,7 +179,7 @@ describe('one hot key', () => {
     expect(Math.max(...took)).toBeLessThan(5 * mean(took));
   });
 
-  test('a line of one client is nearly as fast as one writer', async () => {
+  test('queued updates of one client are nearly as fast as one writer', async () => {
     await using cluster = await testCluster({ nodes: 3 });
     const [kv] = (await clientsOf(cluster)) as [Kvorum];
     const beginMs = cluster.now;

@@ -1,4 +1,4 @@
-// What watches of other systems have done wrong, each as it was reported, on a cluster in virtual time.
+// Regression tests for watch bugs reported in other systems, on a cluster in virtual time.
 
 import { expect, test } from 'vitest';
 import type { Watch } from '../../src/client/index.js';
@@ -21,7 +21,7 @@ function followersOf(cluster: TestCluster): string[] {
   return cluster.nodes.filter((node) => node !== cluster.leader);
 }
 
-test('etcd#17529, #17247: who catches up while others write is told everything, and once', async () => {
+test('etcd#17529, #17247: a watcher that catches up during writes gets every change once', async () => {
   await using cluster = await testCluster();
   const kv = cluster.client();
   const value = 'v'.repeat(5_000);
@@ -33,7 +33,7 @@ test('etcd#17529, #17247: who catches up while others write is told everything, 
   cluster.check();
 });
 
-test('etcd#15271: nobody goes back in time with a node that is behind', async () => {
+test('etcd#15271: a watch does not go back in time on a lagging node', async () => {
   await using cluster = await testCluster();
   const kv = cluster.client();
   const watch = cluster.client().watch({ startRevision: 1 });
@@ -41,7 +41,7 @@ test('etcd#15271: nobody goes back in time with a node that is behind', async ()
   for (let i = 1; i <= 60; i++) {
     await kv.put('k', String(i));
     const [one = '', other = ''] = followersOf(cluster);
-    // One falls behind, then the other one goes: who watched that comes to the first.
+    // One node lags, then the other fails, so its watchers move to the lagging one.
     if (i === 10) cluster.partition([one], [cluster.leader ?? '', other]);
     if (i === 40) {
       cluster.heal();
@@ -70,7 +70,7 @@ test('etcd#15220: a position is never ahead of what was given', async () => {
   watch.close();
 });
 
-test('etcd#18089, #19179: a delete is told, though its revision is compacted at once', async () => {
+test('etcd#18089, #19179: a delete is delivered although its revision is compacted immediately', async () => {
   await using cluster = await testCluster();
   const kv = cluster.client();
   await kv.put('k', '1');
@@ -83,13 +83,13 @@ test('etcd#18089, #19179: a delete is told, though its revision is compacted at 
     kind: 'changes',
     events: [{ kind: 'delete', revision }],
   });
-  // Who comes later is told that there is nothing.
+  // A later watcher gets an empty snapshot.
   const late = kv.watch({ key: 'k', startRevision: revision });
   expect((await late.next()).value).toMatchObject({ kind: 'resync', revision, events: [], more: false });
   for (const each of [watch, late]) each.close();
 });
 
-test('etcd#20221: who begins in the future is told nothing of the past', async () => {
+test('etcd#20221: a watch that starts in the future gets no earlier changes', async () => {
   await using cluster = await testCluster();
   const kv = cluster.client();
   await kv.put('k', '1');

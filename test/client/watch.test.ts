@@ -1,4 +1,4 @@
-// Watches on a cluster in virtual time: what they give, and that they give it whatever happens in between.
+// Watches on a cluster in virtual time: what they deliver, also under faults.
 
 import { describe, expect, test } from 'vitest';
 import type { Watch, WatchBatch, WatchOptions } from '../../src/client/index.js';
@@ -16,7 +16,7 @@ async function through(watch: Watch, revision: number): Promise<WatchBatch[]> {
   }
 }
 
-/** `+key=value@revision`, `-key@revision`; with `previous`, what was before behind a `<`. */
+/** `+key=value@revision` or `-key@revision`; with `previous`, the previous value follows a `<`. */
 function told(batches: readonly WatchBatch[]): string[] {
   return batches.flatMap(({ events }) =>
     events.map(({ kind, keyText, entry, previous, revision }) => {
@@ -27,7 +27,7 @@ function told(batches: readonly WatchBatch[]): string[] {
 }
 
 describe('a watch gives', () => {
-  test('what is written after it was asked for, of its keys, and what was before', () =>
+  test('later changes of its keys, with their previous values', () =>
     withCluster(async (kv) => {
       await kv.put('a/1', 'old');
       await using watch = kv.watch({ prefix: 'a/', previous: true });
@@ -134,7 +134,7 @@ test('a watch from a revision that is still to come keeps no read waiting', () =
     expect(watch.status.revision).toBeLessThan(revision + 100);
   }));
 
-test('a watch that nobody reads holds up nobody, and misses nothing', () =>
+test('an unread watch blocks no other call and misses nothing', () =>
   withCluster(async (kv) => {
     await using idle = kv.watch();
     await using other = kv.watch();
@@ -159,7 +159,7 @@ test('watches beyond the 1,000 of a connection wait until others are closed', ()
   }));
 
 describe('a watch goes on', () => {
-  test('where it is, however long nobody reads it, and holds up nobody', () =>
+  test('from its position however long it is unread, and blocks no other call', () =>
     withCluster(async (kv, cluster) => {
       await using unread = kv.watch({ startRevision: 1 });
       await using read = kv.watch({ startRevision: 1 });
@@ -196,7 +196,7 @@ describe('a watch goes on', () => {
     }, seed),
   );
 
-  test('with what there is, where history is gone', () =>
+  test('with a resync when history is compacted', () =>
     withCluster(async (kv, cluster) => {
       for (let i = 1; i <= 20; i++) await kv.put(`k/${i % 5}`, String(i));
       await kv.delete('k/0');
@@ -259,7 +259,7 @@ describe('a live view', () => {
     }));
 });
 
-test('a slow reader of a live view is told each key once', () =>
+test('a slow reader of a live view gets each key once', () =>
   withCluster(async (kv) => {
     await kv.put('a', 'old');
     await using view = await kv.live();
@@ -286,7 +286,7 @@ test('a reader that never catches up does not keep what it has read', () =>
     expect(told(await through(watch, 100))).toHaveLength(20);
   }));
 
-test('an aborted watch gives nothing of what is unread, and its position is behind what was read', () =>
+test('an aborted watch drops unread batches, and its position is after the last one read', () =>
   withCluster(async (kv, cluster) => {
     for (const value of ['1', '2', '3']) await kv.put('a', value);
     const stop = new AbortController();
