@@ -94,8 +94,8 @@ test('a holder suspended for three times its TTL cannot write any more', async (
     overtake(running, 'with its clock', ['--import', suspendedClock]),
   ]);
   // The holder detected the loss by its own clock, before the cluster reported it.
-  expect(stopped.stdout()).toMatch(/^held \d+\naborted: .* could not be kept in time: .*\nrefused\n$/);
+  expect(stopped.stdout()).toMatch(/^held \d+\naborted: .* could not be renewed in time: .*\nrefused\n$/);
   // No timer is due when it resumes. It detects the loss by the wall clock when the next timer fires.
   await untilSays(withClock, /time was left out/);
-  expect(withClock.stdout()).toMatch('could not be kept in time');
+  expect(withClock.stdout()).toMatch('could not be renewed in time');
 });
