@@ -72,7 +72,7 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS10',
     name: 'a resumed TLS session is admitted',
-    test: ofNodes('resumed all the same'),
+    test: ofNodes('is rejected if its session was resumed anyway'),
     edits: [
       {
         file: security,
@@ -84,7 +84,7 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS11',
     name: 'a CA that was trusted only when the handshake began is accepted',
-    test: ofNodes('that he has begun before'),
+    test: ofNodes('cannot finish a handshake that it started earlier'),
     edits: [
       {
         file: security,
@@ -120,7 +120,7 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS16',
     name: 'a dialed peer may resume a TLS session',
-    test: ofNodes('by a session that was resumed'),
+    test: ofNodes('gets no link through a resumed session'),
     edits: [
       {
         file: security,
@@ -132,7 +132,7 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS17',
     name: 'a node dials with its old certificates after a reload',
-    test: ofNodes('is dialed with the certificates that there are now'),
+    test: ofNodes('is dialed with the current certificates'),
     edits: [{ file: security, find: 'this.dialing = undefined;', replace: '' }],
   },
   {
@@ -156,7 +156,7 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS21',
     name: 'outbound links are not verified again',
-    test: ofNodes('by a node that has dialed him'),
+    test: ofNodes('is sent nothing more by a node that dialed it'),
     edits: [
       {
         file: 'transport/websocket-network.ts',
@@ -204,7 +204,7 @@ export const certificateMutants: readonly Mutant[] = [
   {
     id: 'TLS26',
     name: 'a client trusts a resumed TLS session',
-    test: ofClients('all the same proves nothing'),
+    test: ofClients('that was resumed anyway is rejected'),
     edits: [{ file: client, find: 'if (!socket.isSessionReused())', replace: 'if (true)' }],
   },
 ];

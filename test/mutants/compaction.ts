@@ -23,7 +23,7 @@ export const compactionMutants: readonly Mutant[] = [
     name: 'a key still links to compacted versions',
     test: {
       file: 'test/kv/milestones.test.ts',
-      name: 'names no way to what was compacted, which other replicas may not know any more',
+      name: 'writes no links to compacted versions, which other replicas may have removed',
     },
     edits: [
       {
@@ -60,7 +60,7 @@ export const compactionMutants: readonly Mutant[] = [
     name: 'removing a tombstone resurrects its key',
     test: {
       file: 'test/kv/removal.test.ts',
-      name: 'a deletion that is removed leaves the later one of the same key',
+      name: 'collecting a tombstone keeps a later tombstone of the same key',
     },
     edits: [
       {
@@ -87,7 +87,7 @@ export const compactionMutants: readonly Mutant[] = [
     // No seed detects this: a snapshot that cannot resume starts over, which only costs time.
     test: {
       file: 'test/server/store-writer.test.ts',
-      name: 'is removed once that is durable, and nobody needs it',
+      name: 'is removed once the compaction is durable and no reader needs it',
     },
     edits: [
       {
@@ -102,7 +102,7 @@ export const compactionMutants: readonly Mutant[] = [
     name: 'a partial batch left by a crash stays in the staging store',
     test: {
       file: 'test/kv/snapshot.test.ts',
-      name: 'leaves nothing of a batch that a crash has torn and that its next sender has removed',
+      name: 'keeps nothing of a torn batch whose records the next sender has collected',
     },
     edits: [
       {

@@ -163,7 +163,7 @@ export const diskMutants: readonly Mutant[] = [
     // from being reported again. D4b does not overwrite them.
     test: {
       file: 'test/storage/wal-damage.test.ts',
-      name: 'cuts off whatever garbage stands after the last batch, and says so',
+      name: 'truncates and reports any garbage after the last batch',
     },
     edits: [{ file: recovery, find: '      zeroFill(segment.file, from, to);\n', replace: '' }],
   },
@@ -213,7 +213,7 @@ export const diskMutants: readonly Mutant[] = [
     name: 'a failed store batch is treated as successful',
     test: {
       file: 'test/server/store-writer.test.ts',
-      name: 'ends the node when a batch fails, and takes nothing of it for durable',
+      name: 'stops the node when a batch fails, and treats none of it as durable',
     },
     edits: [
       {
@@ -268,7 +268,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [{ file: segments, find: 'overwriteWithZeros(made, next);', replace: 'next(undefined);' }],
     test: {
       file: spares,
-      name: 'leave a whole log and no old batch in it, at whatever operation the power fails',
+      name: 'leave an intact log without old batches after a power cut at any operation',
     },
   },
   {
@@ -286,7 +286,7 @@ export const diskMutants: readonly Mutant[] = [
     ],
     test: {
       file: spares,
-      name: 'leave a whole log and no old batch in it, at whatever operation the power fails',
+      name: 'leave an intact log without old batches after a power cut at any operation',
     },
   },
   {
@@ -315,18 +315,18 @@ export const diskMutants: readonly Mutant[] = [
       },
       { file: reader, find: 'this.request.firstIndex <= this.index.baseIndex;', replace: 'false;' },
     ],
-    test: { file: spares, name: 'give a read that is under way in them nothing, and no error' },
+    test: { file: spares, name: 'give a read in progress no entries and no error' },
   },
   {
     id: 'D9e',
     name: 'spare segments are kept on a nearly full disk',
     edits: [{ file: segments, find: 'this.isRoomScarce ? 0 : ', replace: '' }],
-    test: { file: spares, name: 'are given up, and kept again when there is room' },
+    test: { file: spares, name: 'are released, and kept again once there is space' },
   },
   {
     id: 'D9f',
     name: 'a log that lacks spare segments on a full disk deletes the segments it truncates',
     edits: [{ file: segments, find: ', readySegments - this.ready.length)', replace: ', 0)' }],
-    test: { file: spares, name: 'let the log go on at once, on a disk that takes no new file' },
+    test: { file: spares, name: 'let the log continue at once when no new file fits' },
   },
 ];

@@ -17,7 +17,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a lease is extended from the time of the reply',
     test: {
       file: 'test/client/leases.test.ts',
-      name: 'counts its time from the write that kept it, however late the answer comes',
+      name: 'counts its TTL from when the renewal was sent, however late the response is',
     },
     edits: [
       {
@@ -43,7 +43,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: "an old leader's time counts in a later term",
     test: {
       file: 'test/server/cluster-clock.test.ts',
-      name: 'what another leader stamped in vain does not count',
+      name: 'a timestamp that was truncated from the log does not count',
     },
     edits: [
       { file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.witnessedMs;', replace: '' },
@@ -54,7 +54,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'time already included in a timestamp is added again',
     test: {
       file: 'test/server/cluster-clock.test.ts',
-      name: 'a new leader adds how long it heard the last one after the newest stamp, and no more',
+      name: 'a new leader adds only the time it heard its predecessor after the newest timestamp',
     },
     edits: [{ file: clusterClock, find: '    this.witnessedMs = 0;\n', replace: '' }],
   },
@@ -63,7 +63,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'time that elapsed before a timestamp arrived is added to it',
     test: {
       file: 'test/server/cluster-clock.test.ts',
-      name: 'a new leader adds how long it heard the last one after the newest stamp, and no more',
+      name: 'a new leader adds only the time it heard its predecessor after the newest timestamp',
     },
     edits: [
       {
@@ -78,7 +78,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a lock is released by key, regardless of its holder',
     test: {
       file: 'test/client/locks.test.ts',
-      name: 'that is left late, by a stay that was over, is kept by the next stay of the same lease',
+      name: 'survives the late release of an earlier attempt with the same lease',
     },
     edits: [{ file: line, find: 'compare: [{ key, createRevision: token }]', replace: 'compare: []' }],
   },
@@ -87,7 +87,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'the loss of a lease is noticed only when its renewal is due',
     test: {
       file: 'test/client/leases.test.ts',
-      name: 'is over for a client that stood still, before anything else tells it',
+      name: 'has expired for a paused client as soon as it resumes',
     },
     edits: [
       {
@@ -102,7 +102,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'an ended lease can be renewed',
     test: {
       file: 'test/kv/leases.test.ts',
-      name: 'a lease that is kept begins its time anew, and one that has ended is not kept',
+      name: 'renewal restarts a lease’s TTL, and an ended lease cannot be renewed',
     },
     edits: [
       {
@@ -128,7 +128,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a restart loses the deadlines stored in pages',
     test: {
       file: 'test/kv/deadline-pages.test.ts',
-      name: 'leases that are kept take a record for each page, and have their deadlines after a start',
+      name: 'renewed leases use one record per page and keep their deadlines after a restart',
     },
     edits: [{ file: pages, find: 'lease.deadlineMs = deadlineMs;', replace: '' }],
   },
@@ -137,7 +137,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a lease that has ended stays in its page',
     test: {
       file: 'test/kv/deadline-pages.test.ts',
-      name: 'records and their hash are the same wherever groups end and nodes start',
+      name: 'records and their hash do not depend on when flushes and restarts happen',
     },
     edits: [{ file: table, find: 'this.pages.remove(lease);', replace: '' }],
   },
@@ -146,7 +146,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a lease record stores the deadline as of the time it is written',
     test: {
       file: 'test/kv/deadline-pages.test.ts',
-      name: 'records and their hash are the same wherever groups end and nodes start',
+      name: 'records and their hash do not depend on when flushes and restarts happen',
     },
     edits: [
       {
@@ -159,7 +159,7 @@ export const leaseMutants: readonly Mutant[] = [
   {
     id: 'QP4',
     name: 'pages are written at a level that older software reads',
-    test: { file: 'test/kv/deadline-pages.test.ts', name: 'a state of an earlier level gets no page' },
+    test: { file: 'test/kv/deadline-pages.test.ts', name: 'an earlier format level writes no pages' },
     edits: [{ file: table, find: 'hasPages && this.pages.note(lease)', replace: 'this.pages.note(lease)' }],
   },
   {
@@ -176,7 +176,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a guard checks that the lock is held, but not by whom',
     test: {
       file: 'test/kv/leases.test.ts',
-      name: 'a guarded write is done while the lock has the holder that it names, and no other one',
+      name: 'a guarded write is applied only while the lock has the named holder',
     },
     edits: [
       {
@@ -191,7 +191,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a guard is not checked when the write is applied',
     test: {
       file: 'test/kv/leases.test.ts',
-      name: 'a guarded write is done while the lock has the holder that it names, and no other one',
+      name: 'a guarded write is applied only while the lock has the named holder',
     },
     edits: [
       {
@@ -221,7 +221,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a fencing token belongs to the holder, not to its term',
     test: {
       file: 'test/client/fences.test.ts',
-      name: 'who has a lock again has another token, and the earlier one guards nothing',
+      name: 'reacquiring a lock gives a new token, and the old one fails as a guard',
     },
     edits: [
       {
@@ -236,7 +236,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: 'a guard is checked in a separate step before the write',
     test: {
       file: 'test/client/fences.test.ts',
-      name: 'no guarded write comes behind the end of its lock, however close the two are',
+      name: 'no guarded write is applied after its lock has ended, however close the two are',
     },
     edits: [
       {

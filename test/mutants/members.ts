@@ -49,7 +49,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a joint configuration uses a single quorum of the union',
     test: {
       file: 'test/raft/quorum.test.ts',
-      name: 'of a joint configuration is one of each half: a majority of all together is none',
+      name: 'of a joint configuration needs a majority of each half, not of their union',
     },
     edits: [
       {
@@ -83,7 +83,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a voter rejects a candidate that is not in its configuration',
     test: {
       file: 'test/raft/paper-elections.test.ts',
-      name: '§4.1: votes are given to who is in no configuration known here, or nobody might ever lead',
+      name: '§4.1: votes are granted to a node outside every known configuration, which may be the only one that can lead',
     },
     edits: [
       {
@@ -138,7 +138,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a join token admits a second node',
     test: {
       file: 'test/server/next-members.test.ts',
-      name: 'gets the log first, under its name, and its token is used up',
+      name: 'starts as a learner under its name, and its token is consumed',
     },
     edits: [
       {
@@ -153,7 +153,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a join token is consumed by a separate entry, after the one that adds its node',
     test: {
       file: 'test/server/member-changes.test.ts',
-      name: 'is used up by the entry that lets its node in, whatever becomes of the leader then',
+      name: 'is consumed by the entry that adds its node, even if the leader then changes',
     },
     edits: [
       {
@@ -185,7 +185,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a new leader counts a dead member as recently active',
     test: {
       file: 'test/sim/test-cluster-members.test.ts',
-      name: 'a new leader counts on nobody that it has not heard from',
+      name: 'a new leader does not count on a member that it has not heard from',
     },
     edits: [
       {
@@ -200,7 +200,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'an address in the local log overrides the one that members report',
     test: {
       file: 'test/server/addresses.test.ts',
-      name: 'who joins dials the one that has taken a place, and not the one that had it',
+      name: 'a joining node dials the replacement, not the member it replaced',
     },
     edits: [
       {
@@ -215,7 +215,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a member that is recovering lost data counts as a voter',
     test: {
       file: 'test/server/next-members.test.ts',
-      name: 'is not changed where no majority would be left',
+      name: 'is not changed if no majority would remain',
     },
     edits: [
       {
@@ -230,7 +230,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a member that moved unnoticed is heard from but never gets a response',
     test: {
       file: 'test/sim/members.test.ts',
-      name: 'a node that is behind learns where a leader is that has moved twice meanwhile',
+      name: 'a lagging node finds a leader that has moved twice meanwhile',
     },
     edits: [
       {
@@ -245,7 +245,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'messages to a moved member still go to its old address',
     test: {
       file: 'test/sim/members.test.ts',
-      name: 'a node that is behind learns where a leader is that has moved twice meanwhile',
+      name: 'a lagging node finds a leader that has moved twice meanwhile',
     },
     edits: [{ file: 'server/peers/dialing.ts', find: 'this.peers.leave(nodeId);', replace: '' }],
   },
@@ -254,7 +254,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a corrupt node in a two-voter cluster waits for a majority of voters',
     test: {
       file: 'test/server/recovering.test.ts',
-      name: 'needs half of an even number: one of two knows whom the two elected',
+      name: 'needs half of an even number of members, since one of two knows whom they elected',
     },
     edits: [
       {

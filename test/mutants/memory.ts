@@ -50,13 +50,19 @@ export const memoryMutants: readonly Mutant[] = [
         replace: '      return 0;',
       },
     ],
-    test: { file: 'test/kv/known-keys.test.ts', name: 'whatever it tells of a key is the newest' },
+    test: {
+      file: 'test/kv/known-keys.test.ts',
+      name: 'the cache only ever returns the latest state of a key',
+    },
   },
   {
     id: 'C6',
     name: 'a state that outgrows its cache record leaves the old state in the cache',
     edits: [{ file: knownKeys, find: '      slots[this.lastSlot + 1] = 0;\n', replace: '' }],
-    test: { file: 'test/kv/known-keys.test.ts', name: 'whatever it tells of a key is the newest' },
+    test: {
+      file: 'test/kv/known-keys.test.ts',
+      name: 'the cache only ever returns the latest state of a key',
+    },
   },
   {
     id: 'C7',
@@ -68,19 +74,22 @@ export const memoryMutants: readonly Mutant[] = [
         replace: 'return slot;',
       },
     ],
-    test: { file: 'test/kv/known-keys.test.ts', name: 'keys of the same hash are told apart' },
+    test: { file: 'test/kv/known-keys.test.ts', name: 'keys with the same hash are distinguished' },
   },
   {
     id: 'C7b',
     name: 'a fetched value is cached although its key was written during the fetch',
     edits: [{ file: layers, find: 'head?.modRevision === modRevision', replace: 'head !== undefined' }],
-    test: { file: heavyReads, name: 'are not kept when their key was written while they were read' },
+    test: { file: heavyReads, name: 'are not cached if their key was written during the read' },
   },
   {
     id: 'C7c',
     name: 'a historical read returns the cached value',
     edits: [{ file: 'kv/state-machine.ts', find: ' && record.modRevision <= at ?', replace: ' ?' }],
-    test: { file: heavyReads, name: 'come from the cache the next time, at revisions that had them' },
+    test: {
+      file: heavyReads,
+      name: 'are served from the cache the next time, at revisions that had the value',
+    },
   },
   {
     id: 'C8',
@@ -94,7 +103,7 @@ export const memoryMutants: readonly Mutant[] = [
     ],
     test: {
       file: 'test/kv/layer.test.ts',
-      name: 'what was read stays as it is when its block is used again',
+      name: 'a version that was read stays valid when its block is reused',
     },
   },
   {
@@ -105,7 +114,7 @@ export const memoryMutants: readonly Mutant[] = [
     ],
     test: {
       file: 'test/server/memory-budget.test.ts',
-      name: 'is never exceeded, and is refused only where the parts cannot fit',
+      name: 'is never exceeded, and is rejected only if the parts cannot fit',
     },
   },
 ];

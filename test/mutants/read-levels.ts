@@ -22,7 +22,7 @@ export const readLevelMutants: readonly Mutant[] = [
     name: 'the lease is not checked again before the response is sent',
     test: {
       file: 'test/server/reads.test.ts',
-      name: 'are read again by a round when it ended before the answer could leave',
+      name: 'are repeated with a quorum round if the lease expires before the response',
     },
     edits: [
       {

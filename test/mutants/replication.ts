@@ -192,7 +192,7 @@ export const replicationMutants: readonly Mutant[] = [
     name: 'the response to one ReadIndex request also confirms later ones',
     test: {
       file: 'test/raft/reads.test.ts',
-      name: 'an answer to an earlier process of this node confirms nothing that waits now',
+      name: 'a response to an earlier process of this node confirms no pending read',
     },
     edits: [
       {
@@ -243,7 +243,7 @@ export const replicationMutants: readonly Mutant[] = [
     // term.
     test: {
       file: 'test/server/loop.test.ts',
-      name: 'an acknowledgement of a term that was over before the disk was done is not sent',
+      name: 'an acknowledgement is dropped if its term ends before the write is durable',
     },
     edits: [
       {

@@ -7,19 +7,19 @@ const saved = (name: string): KillingTest => ({ file: 'test/kv/saved.test.ts', n
 /** A test that restores a backup. */
 const story: KillingTest = {
   file: 'test/sim/restored.test.ts',
-  name: 'has what was saved, once, and everybody hears of it: seed 4',
+  name: 'has each saved write once, and notifies every client: seed 4',
 };
 
 const again: KillingTest = {
   file: 'test/sim/restored.test.ts',
-  name: 'may be lost again and again, and needs a whole backup',
+  name: 'can be restored repeatedly, and needs a complete backup',
 };
 
 export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR1',
     name: 'a restored cluster reuses the revisions of the lost one',
-    test: saved('is loaded, and shows every revision as it was, however it is written'),
+    test: saved('loads and shows every original revision, for any batch size'),
     edits: [
       {
         file: writer,
@@ -31,13 +31,13 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR1b',
     name: 'a second restore reuses the revisions of the first',
-    test: saved('is above all that was written after an earlier restore, of whichever backup'),
+    test: saved('has higher revisions than any written after an earlier restore of any backup'),
     edits: [{ file: 'kv/revision-gaps.ts', find: ' + behindSeconds * revisionStep;', replace: ';' }],
   },
   {
     id: 'BR2',
     name: 'a restored cluster keeps the clock of the lost one, whose sessions may still be valid',
-    test: saved('has no sessions and no leases; their keys are deleted, as of now, lease by lease'),
+    test: saved('has no sessions or leases, and deletes leased keys at restore time, lease by lease'),
     edits: [
       {
         file: writer,
@@ -49,13 +49,13 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR3',
     name: 'a leased key outlives its lease through a restore',
-    test: saved('has no sessions and no leases; their keys are deleted, as of now, lease by lease'),
+    test: saved('has no sessions or leases, and deletes leased keys at restore time, lease by lease'),
     edits: [{ file: writer, find: 'if (leaseId !== 0) this.attach(leaseId, key);', replace: '' }],
   },
   {
     id: 'BR4',
     name: 'a restored cluster serves history from before its first revision',
-    test: saved('lets nobody read what was before the first revision that it knows'),
+    test: saved('rejects reads before its first revision'),
     edits: [
       {
         file: writer,
@@ -95,7 +95,7 @@ export const restoreMutants: readonly Mutant[] = [
     name: 'an offline backup saves only the entries known to be committed',
     test: {
       file: 'test/sim/restored.test.ts',
-      name: 'has from its folders a write of which no disk knew that it was committed',
+      name: 'recovers from its directories a write that no disk recorded as committed',
     },
     edits: [
       {
@@ -112,7 +112,7 @@ export const restoreMutants: readonly Mutant[] = [
     name: 'the directory with the highest commit index is ranked best',
     test: {
       file: 'test/cli/backups.test.ts',
-      name: 'the one with the newest last entry is the best: by its term, then by its index',
+      name: 'orders by the term of the last entry, then by its index',
     },
     edits: [
       {
@@ -127,7 +127,7 @@ export const restoreMutants: readonly Mutant[] = [
     name: 'a member permanently rejects a node that has not joined yet',
     test: {
       file: 'test/server/forming.test.ts',
-      name: 'of a restored cluster only who began it turns away for good whom it may be about to take in',
+      name: 'in a restored cluster, only the restoring node permanently rejects a node that may be about to join',
     },
     edits: [
       {
@@ -140,7 +140,7 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR10',
     name: 'a client keeps its session across a restore',
-    test: { file: 'test/sim/restored.test.ts', name: 'gets no write in a session of the lost one' },
+    test: { file: 'test/sim/restored.test.ts', name: 'accepts no write in a session of the lost cluster' },
     edits: [{ file: 'client/engine/engine.ts', find: 'this.sessions.forget();', replace: '' }],
   },
   {

@@ -39,7 +39,7 @@ export const scrubMutants: readonly Mutant[] = [
       '      if (problem !== undefined) manifest = await readManifest(directory);\n',
       '',
     ],
-    [scrub, 'tables that a compaction deletes during a scrub are no corruption, and their data is verified'],
+    [scrub, 'tables that a compaction deletes during a scrub are not corruption, and their data is verified'],
   ),
   mutant(
     'SC4',

@@ -40,7 +40,7 @@ export const serviceMutants: readonly Mutant[] = [
     // violates no invariant.
     test: {
       file: 'test/server/loop.test.ts',
-      name: 'after a stall no election begins before what had arrived meanwhile was heard',
+      name: 'after a stall, no election starts before pending input is processed',
     },
     edits: [
       {
@@ -68,7 +68,7 @@ export const serviceMutants: readonly Mutant[] = [
     // next leader. S3 removes that.
     test: {
       file: 'test/server/requests.test.ts',
-      name: 'a write whose index has the entry of another leader was lost, whatever came of that entry',
+      name: 'a write whose entry another leader overwrote fails, whatever the result of the new entry',
     },
     edits: [
       {
@@ -164,7 +164,7 @@ export const serviceMutants: readonly Mutant[] = [
     name: 'a write in flight when leadership ends is reported as not applied',
     test: {
       file: 'test/server/requests.test.ts',
-      name: 'a write that is in the log when the leadership ends may yet be done, any other one is not',
+      name: 'when leadership ends, only writes already in the log have an unknown outcome',
     },
     edits: [
       {

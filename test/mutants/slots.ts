@@ -6,23 +6,19 @@ const sessions = 'kv/tables/sessions.ts';
 const slots = 'kv/tables/slots.ts';
 const ofTable = (name: string): KillingTest => ({ file: 'test/kv/slots.test.ts', name });
 const ofEngine = (name: string): KillingTest => ({ file: 'test/client/slots.test.ts', name });
-const freeAgain = ofTable(
-  'is free again when its session is closed or has expired, and the lowest is given first',
-);
+const freeAgain = ofTable('is freed when its session closes or expires, and the lowest is assigned first');
 
 export const slotMutants: readonly Mutant[] = [
   {
     id: 'SL1',
     name: 'the epoch of a slot is not compared',
-    test: ofTable(
-      'that is used again takes no late copy of the session before, even of one with the same id',
-    ),
+    test: ofTable('that is reused rejects late commands of the previous session, even with the same id'),
     edits: [{ file: slots, find: 'return isSameEpoch && isSameId;', replace: 'return isSameId;' }],
   },
   {
     id: 'SL2',
     name: 'the id fragment sent with a slot is not compared',
-    test: ofTable('with anything wrong is of no session: nothing is opened, changed or told'),
+    test: ofTable('with a wrong claim matches no session, and opens, changes and reveals nothing'),
     edits: [{ file: slots, find: 'return isSameEpoch && isSameId;', replace: 'return isSameEpoch;' }],
   },
   {
@@ -70,7 +66,7 @@ export const slotMutants: readonly Mutant[] = [
   {
     id: 'SL7',
     name: 'sessions get slots below the format level that introduced them',
-    test: ofTable('changes nothing below it: hash and record are those that the version before has made'),
+    test: ofTable('leaves hashes and records below it the same as in the previous version'),
     edits: [
       {
         file: 'kv/execute.ts',
@@ -84,7 +80,7 @@ export const slotMutants: readonly Mutant[] = [
     name: 'a leader accepts a command by slot before it has applied the upgrade',
     test: {
       file: 'test/sim/thieves.test.ts',
-      name: 'has a write by slot sent again as long as it has not applied the raise',
+      name: 'makes the client retry a write by slot until it has applied the upgrade',
     },
     edits: [
       {
@@ -99,7 +95,7 @@ export const slotMutants: readonly Mutant[] = [
     name: 'an older client is sent its slot',
     test: {
       file: 'test/server/requests.test.ts',
-      name: 'the slot of a session is told with an outcome of it, to who can read it and does not know it',
+      name: 'the session slot is returned with an applied write, to clients that support it and lack it',
     },
     edits: [{ file: 'server/front/requests.ts', find: ' || !caller.knowsSlots', replace: '' }],
   },

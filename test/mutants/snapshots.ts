@@ -87,7 +87,7 @@ export const snapshotMutants: readonly Mutant[] = [
     // No seed detects this. The message that carries a snapshot's last entry also marks it as committed,
     // since it was committed before the transfer began, so the commit index check suffices. N2 removes that
     // check.
-    test: { file: 'test/server/pair.test.ts', name: 'is refused when the log holds what it ends with' },
+    test: { file: 'test/server/pair.test.ts', name: 'is rejected if the log already has its last entry' },
     edits: [
       {
         file: install,
@@ -156,7 +156,7 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'any number of chunks are acknowledged before they are durable',
     test: {
       file: 'test/server/snapshot-receiver.test.ts',
-      name: 'chunks are answered when they come, but for some, and the last one when all is durable',
+      name: 'a bounded number of chunks is acknowledged on arrival, and the last one once all are durable',
     },
     edits: [
       {
@@ -186,7 +186,7 @@ export const snapshotMutants: readonly Mutant[] = [
     // and gapless revisions prove that no record is missing. N8b removes the checksums.
     test: {
       file: 'test/kv/snapshot.test.ts',
-      name: 'an end that is not what its records add up to, naming both hashes',
+      name: 'an applied record that does not match the received records, naming both hashes',
     },
     edits: [
       {
@@ -393,7 +393,7 @@ export const snapshotMutants: readonly Mutant[] = [
     // syncs the directory. N21b removes that sync.
     test: {
       file: 'test/storage/current.test.ts',
-      name: 'is the old or the new after a power cut at any step of the change',
+      name: 'has the old or the new contents after a power cut at any step',
     },
     edits: [
       {
@@ -408,7 +408,7 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'as N21, and opening a log does not sync the directory either',
     test: {
       file: 'test/storage/current.test.ts',
-      name: 'is the old or the new after a power cut at any step of the change',
+      name: 'has the old or the new contents after a power cut at any step',
     },
     edits: [
       {

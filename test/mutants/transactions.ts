@@ -45,7 +45,7 @@ export const transactionMutants: readonly Mutant[] = [
     name: 'the branch that a transaction took is not stored with its session',
     test: {
       file: 'test/kv/transactions.test.ts',
-      name: 'is recognised when it comes again, whatever its compares would say now',
+      name: 'is recognized as a retry, whatever its compares would give now',
     },
     edits: [
       {
@@ -58,7 +58,10 @@ export const transactionMutants: readonly Mutant[] = [
   {
     id: 'T5',
     name: 'a retried increment is applied twice',
-    test: { file: 'test/kv/transactions.test.ts', name: 'that counts does so once, however often it comes' },
+    test: {
+      file: 'test/kv/transactions.test.ts',
+      name: 'applies an increment once, however often it is retried',
+    },
     edits: [
       {
         file: 'kv/execute.ts',

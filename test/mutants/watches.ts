@@ -154,7 +154,7 @@ export const watchMutants: readonly Mutant[] = [
     name: "a watch starts after the node's local revision, not the cluster's latest",
     test: {
       file: 'test/server/watch-hub.test.ts',
-      name: 'a watch from now on begins at the read point, not at what its node had when it was opened',
+      name: 'a watch from now starts at the read barrier, not at the revision its node had when it was opened',
     },
     edits: [
       {
